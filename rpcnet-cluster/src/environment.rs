@@ -1,19 +1,10 @@
-//! Host names, the date and random numbers. They come from the simulation if the caller runs on one of turmoil's hosts.
+//! Host names and the date. They come from the simulation if the caller runs on one of turmoil's hosts.
 
 use std::{
-    cell::RefCell,
-    hash::{BuildHasher, Hasher, RandomState},
     io,
     net::SocketAddr,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
-
-use crate::membership::random::Random;
-
-thread_local! {
-    /// The generator of the `TestCluster` that runs on this thread.
-    pub(crate) static SEEDED: RefCell<Option<Random>> = const { RefCell::new(None) };
-}
 
 pub(crate) fn is_simulated() -> bool {
     #[cfg(feature = "simulation")]
@@ -33,17 +24,14 @@ pub(crate) async fn look_up(host: &str, port: u16) -> io::Result<Vec<SocketAddr>
 pub(crate) fn since_1970() -> Duration {
     #[cfg(feature = "simulation")]
     if is_simulated() {
-        return turmoil::since_epoch().unwrap_or_default();
+        return match rpcnet::__internal::random::is_seeded() {
+            true => SEEDED_EPOCH + turmoil::sim_elapsed().unwrap_or_default(),
+            false => turmoil::since_epoch().unwrap_or_default(),
+        };
     }
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
-/// Returns the next number from the seed of a `TestCluster`, if one is running.
-pub(crate) fn seeded_random() -> Option<u64> {
-    SEEDED.with_borrow_mut(|random| random.as_mut().map(Random::next_u64))
-}
-
-/// Returns a random number for jitter and seeds. Not suitable for cryptography.
-pub(crate) fn random() -> u64 {
-    seeded_random().unwrap_or_else(|| RandomState::new().build_hasher().finish())
-}
+/// The time from 1970 to the start of a seeded simulation. turmoil's own date is the real one, and digests depend on it.
+#[cfg(feature = "simulation")]
+const SEEDED_EPOCH: Duration = Duration::from_secs(1_800_000_000);

@@ -101,6 +101,13 @@ pub mod timing {
     };
 }
 
+/// Random numbers that the seed of a simulation determines.
+pub mod random {
+    #[cfg(feature = "simulation")]
+    pub use crate::sys::random::SeededThread;
+    pub use crate::sys::random::{RepeatableMap, is_seeded, random};
+}
+
 /// TCP sockets for HTTP servers, and the check of UDP ports.
 pub mod sockets {
     pub use crate::sys::{

@@ -1,12 +1,15 @@
 //! The task that connects to all workers that match at least one filter.
 
 use std::{
-    collections::{HashMap, HashSet},
+    collections::HashSet,
     sync::{Arc, Weak},
 };
 
 use futures::future::join_all;
-use rpcnet::{__internal::connection::Connection, Executed};
+use rpcnet::{
+    __internal::{connection::Connection, random::RepeatableMap},
+    Executed,
+};
 use tokio::{
     sync::{Notify, mpsc},
     task::AbortHandle,
@@ -36,9 +39,9 @@ pub(super) struct ConnectionManager {
     /// The workers that were ejected at the last check, because too many of their calls had failed.
     ejected: HashSet<NodeId>,
     workers: Vec<Worker>,
-    connections: HashMap<NodeId, ManagedConnection>,
+    connections: RepeatableMap<NodeId, ManagedConnection>,
     /// Includes absent workers, so that a node can't reset its backoff by leaving the cluster and joining again.
-    first_attempts: HashMap<NodeId, FirstAttempts>,
+    first_attempts: RepeatableMap<NodeId, FirstAttempts>,
     /// The established connections, and released ones that still have calls in flight.
     open: Vec<Weak<Connection>>,
     /// The id that was assigned to the last new connection.
@@ -72,8 +75,8 @@ impl ConnectionManager {
             pool,
             ejected: HashSet::new(),
             workers: Vec::new(),
-            connections: HashMap::new(),
-            first_attempts: HashMap::new(),
+            connections: RepeatableMap::default(),
+            first_attempts: RepeatableMap::default(),
             open: Vec::new(),
             last_id: 0,
             unreported: Vec::new(),

@@ -3,12 +3,7 @@
 //! The losses of a stream may also be a coincidence, as in a rolling restart. So a stream ends only after a trial: it
 //! stays away until no worker crashes any more, and then loses the next one after the same time as the last.
 
-use std::{
-    future::pending,
-    hash::{BuildHasher, RandomState},
-    sync::Arc,
-    time::Duration,
-};
+use std::{future::pending, sync::Arc, time::Duration};
 
 use futures::future::join_all;
 use rpcnet::{
@@ -129,8 +124,7 @@ async fn all_answer(group: &Group, deadline: Instant) -> bool {
 pub(super) async fn scatter(lost: u32, deadline: Instant) {
     if lost > 1 {
         let time_left = deadline.saturating_duration_since(Instant::now());
-        let share = RandomState::new().hash_one(()) as f64 / u64::MAX as f64;
-        let pause = PAUSE_MAX.min(time_left / TIME_LEFT_DIVISOR).mul_f64(share);
+        let pause = PAUSE_MAX.min(time_left / TIME_LEFT_DIVISOR).mul_f64(super::unit());
         // Unlike the timers of tokio, this one works on any executor.
         let _ = timeout(pause, pending::<()>()).await;
     }

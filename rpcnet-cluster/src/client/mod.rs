@@ -28,7 +28,7 @@ mod worker_group;
 use std::{fmt, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use rpcnet::{ClientConfig, ErrorKind, Executed, RpcError, Target};
+use rpcnet::{__internal::random::random, ClientConfig, ErrorKind, Executed, RpcError, Target};
 
 pub use builder::ClusterClientBuilder;
 pub use channel::ClusterChannel;
@@ -38,7 +38,6 @@ use crate::{
     Filter, IntoFilter, NodeId,
     balance::{Worker, WorkerTracker},
     discovery::{WorkerSink, WorkerSource},
-    environment::random,
 };
 use builder::Settings;
 use connections::ConnectionManager;
@@ -287,5 +286,5 @@ fn deadline_exceeded(reason: &str) -> RpcError {
 
 /// Returns a random number from 0 to 1.
 pub(crate) fn unit() -> f64 {
-    (random() >> 11) as f64 / (1_u64 << 53) as f64
+    (random::<u64>() >> 11) as f64 / (1_u64 << 53) as f64
 }

@@ -1,6 +1,6 @@
 //! The state that a cluster client shares with its channels and tasks.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
@@ -9,6 +9,7 @@ use rpcnet::{
         channel::Properties,
         connection::HedgePermits,
         queue::Queue,
+        random::RepeatableMap,
         timing::{Latch, timeout},
     },
     ClientConfig,
@@ -48,7 +49,7 @@ pub(super) struct Shared {
     /// All workers, as last reported by the source.
     pub(super) workers: ArcSwap<Vec<Worker>>,
     pub(super) source: Arc<SourceStatus>,
-    groups: ArcSwap<HashMap<Filter, Arc<Group>>>,
+    groups: ArcSwap<RepeatableMap<Filter, Arc<Group>>>,
     /// Locked while the groups are changed.
     groups_lock: Mutex<()>,
     /// Notified when the groups need an update: a group was added, or a worker was found to lack a method.
@@ -144,7 +145,7 @@ impl Shared {
         let forget = groups.len() >= GROUPS_KEPT;
         // Filters may come from requests, so their number must be limited.
         let kept = groups.iter().filter(|(_, group)| !forget || Arc::strong_count(group) > 1);
-        let mut edited: HashMap<_, _> = kept.map(|(filter, group)| (filter.clone(), Arc::clone(group))).collect();
+        let mut edited: RepeatableMap<_, _> = kept.map(|(filter, group)| (filter.clone(), Arc::clone(group))).collect();
         let resilience = Resilience::new(&self.settings.resilience, super::random());
         let group = Arc::new(Group::new(filter.clone(), resilience, self.queue.for_route(filter.to_string())));
         if self.closing.is_set() {
@@ -156,7 +157,7 @@ impl Shared {
         group
     }
 
-    pub(super) fn groups(&self) -> Arc<HashMap<Filter, Arc<Group>>> {
+    pub(super) fn groups(&self) -> Arc<RepeatableMap<Filter, Arc<Group>>> {
         self.groups.load_full()
     }
 

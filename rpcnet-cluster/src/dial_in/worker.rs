@@ -17,7 +17,10 @@ use std::{
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use rpcnet::{
-    __internal::timing::{Backoff, LogLimit},
+    __internal::{
+        random::random,
+        timing::{Backoff, LogLimit},
+    },
     CallError, Client, ClientConfig, ErrorKind, Metadata, RpcError, Server, ServerMonitor, Target,
 };
 use tokio::{
@@ -32,7 +35,7 @@ use super::{
 };
 use crate::{
     ConfigError, NodeId, Tags, WorkerInfo, WorkerSink, WorkerSource, change_log::log_change, client::unit,
-    discovery::SourceStatus, environment,
+    discovery::SourceStatus,
 };
 
 /// Makes a server a worker of directors that cannot connect to it, for example because it is behind a NAT.
@@ -117,7 +120,7 @@ impl DialIn {
             return Err(invalid("DialIn", &"there is no director: add one with `with_director` or `with_directors`"));
         }
         let status = Arc::<Status>::default();
-        let run = environment::random();
+        let run = random();
         let readiness = Arc::clone(&status);
         server.add_readiness_check("directors", move || readiness.check());
         let worker = Worker {

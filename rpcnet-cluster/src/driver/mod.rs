@@ -21,6 +21,7 @@ use std::{
 
 use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 pub(crate) use command::Command;
+use rpcnet::__internal::random::{is_seeded, random};
 pub(crate) use seed_resolver::SeedResolver;
 use tokio::sync::{broadcast, mpsc};
 
@@ -141,10 +142,13 @@ pub(crate) fn node_id(settings: &ClusterSettings) -> Result<NodeId, StartError> 
 }
 
 fn random_u64() -> Result<u64, StartError> {
-    environment::seeded_random().map_or_else(|| random_bytes().map(u64::from_ne_bytes), Ok)
+    random_bytes().map(u64::from_le_bytes)
 }
 
 fn random_bytes<const N: usize>() -> Result<[u8; N], StartError> {
+    if is_seeded() {
+        return Ok(random());
+    }
     let mut bytes = [0; N];
     SystemRandom::new().fill(&mut bytes).map_err(|_| StartError::NoRandomness)?;
     Ok(bytes)

@@ -3,12 +3,17 @@
 use std::{env, error::Error, fmt, rc::Rc, time::Duration};
 
 use futures::future::LocalBoxFuture;
-use rpcnet::{Server, ServerBuilder, interceptors::Interceptor};
+use rpcnet::{
+    __internal::random::{SeededThread, random},
+    Server, ServerBuilder,
+    interceptors::Interceptor,
+};
 
 use super::{TestCluster, TestNode, TestResult, certificates::Certificates, faults::Links, node::World};
-use crate::{ClusterClient, ClusterKey, ClusterMembership, ServerBuilderExt, environment, membership::random::Random};
+use crate::{ClusterClient, ClusterKey, ClusterMembership, ServerBuilderExt};
 
 type Program = Box<dyn Fn(TestNode) -> LocalBoxFuture<'static, TestResult>>;
+type Test = Box<dyn FnOnce(TestCluster) -> LocalBoxFuture<'static, TestResult>>;
 
 /// A builder for a [`TestCluster`].
 #[must_use = "the cluster does nothing until `run` is called"]
@@ -92,22 +97,31 @@ impl TestClusterBuilder {
     /// Panics with the seed if the test or a node fails or panics, or if the time limit passes.
     #[track_caller]
     pub fn run(self, test: impl AsyncFnOnce(TestCluster) -> TestResult + 'static) {
+        // The box keeps the simulation from being compiled again for each test.
+        self.run_boxed(Box::new(|cluster| Box::pin(test(cluster))));
+    }
+
+    #[track_caller]
+    fn run_boxed(self, test: Test) {
         let is_async = tokio::runtime::Handle::try_current().is_ok();
         assert!(!is_async, "a `TestCluster` has its own runtimes: use `#[test]` instead of `#[tokio::test]`");
         let given = || {
             let text = env::var(SEED_VARIABLE).ok()?;
             Some(text.trim().parse().unwrap_or_else(|_| panic!("{SEED_VARIABLE} must be a number, not {text:?}")))
         };
-        let seed = self.seed.or_else(given).unwrap_or_else(environment::random);
-        environment::SEEDED.set(Some(Random::new(seed)));
-        let result = self.simulate(seed, test);
-        environment::SEEDED.set(None);
-        if let Err(error) = result {
-            panic!("the test cluster failed: {error}\nrepeat it with {SEED_VARIABLE}={seed}");
+        let seed = self.seed.or_else(given).unwrap_or_else(random);
+        if let Err(error) = self.simulate(seed, test) {
+            let flag = if cfg!(tokio_unstable) {
+                ""
+            } else {
+                "\nan exact repetition needs `--cfg tokio_unstable` in both runs"
+            };
+            panic!("the test cluster failed: {error}{flag}\nrepeat it with {SEED_VARIABLE}={seed}");
         }
     }
 
-    fn simulate(self, seed: u64, test: impl AsyncFnOnce(TestCluster) -> TestResult + 'static) -> TestResult {
+    fn simulate(self, seed: u64, test: Test) -> TestResult {
+        let _seeded = SeededThread::new(seed);
         let (mut names, programs): (Vec<_>, Vec<_>) = self.nodes.into_iter().unzip();
         names.push(TEST.to_owned());
         if let Some(name) = names.iter().find(|name| names.iter().filter(|other| other == name).count() > 1) {
@@ -165,5 +179,5 @@ impl fmt::Debug for TestClusterBuilder {
     }
 }
 
-const TEST: &str = "test";
+pub(super) const TEST: &str = "test";
 const SEED_VARIABLE: &str = "TEST_CLUSTER_SEED";

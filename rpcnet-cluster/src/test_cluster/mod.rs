@@ -54,9 +54,16 @@ pub type TestResult = Result<(), Box<dyn std::error::Error>>;
 ///
 /// # Seeds
 ///
-/// Each run has a random seed, which a failure prints. `TEST_CLUSTER_SEED` in the environment repeats it. The seed
-/// determines latencies, the order in which hosts run, and the choices of gossip and load balancing. It does not
-/// determine TLS keys or the order within `tokio::select!`, so a failure that depends on a race may need several runs.
+/// Each run has a random seed, which a failure prints. `TEST_CLUSTER_SEED` in the environment repeats the run, with the
+/// same events at the same virtual times. tokio's own choices follow the seed only with this `.cargo/config.toml`:
+///
+/// ```toml
+/// [build]
+/// rustflags = ["--cfg", "tokio_unstable"]
+/// ```
+///
+/// With that flag, a panic in a spawned task fails the test. The seed does not cover your own random numbers, threads,
+/// real clocks, or the order of your hash maps.
 ///
 /// # Panics
 ///

@@ -125,8 +125,14 @@ impl Identity {
 /// Generates a certificate and its key, both as PEM text.
 #[cfg(feature = "development")]
 fn generate(names: Vec<String>) -> Result<(String, String), rcgen::Error> {
-    let key = rcgen::KeyPair::generate()?;
     let mut params = rcgen::CertificateParams::new(names)?;
+    // The lengths of ECDSA signatures and of derived serial numbers vary, which would change a simulation's packets.
+    let key = if crate::sys::random::is_seeded() {
+        params.serial_number = Some(1.into());
+        rcgen::KeyPair::generate_for(&rcgen::PKCS_ED25519)?
+    } else {
+        rcgen::KeyPair::generate()?
+    };
     params.distinguished_name = rcgen::DistinguishedName::new();
     params.distinguished_name.push(rcgen::DnType::CommonName, "rpcnet self-signed");
     let certificate = params.self_signed(&key)?;

@@ -22,7 +22,10 @@ use crate::{
     call::{StreamingCall, deadline_exceeded, retry::resumes, visits::StreamProgress},
     codec::Arguments,
     proto::Encoding,
-    sys::runtime::{Instant, sleep, sleep_until},
+    sys::{
+        random::random,
+        runtime::{Instant, sleep, sleep_until},
+    },
     timing::backoff::Backoff,
 };
 
@@ -205,7 +208,7 @@ impl Resumer {
                 _ => deadline_exceeded(Executed::Yes).with_source(error).in_call(self.method.clone()),
             });
         }
-        let pause = self.backoff.next(Duration::ZERO, rand::random()).idle;
+        let pause = self.backoff.next(Duration::ZERO, random()).idle;
         tracing::debug!(method = &*self.method, reason = %error, ?pause, "resuming a stream");
         self.start(stream, request, pause);
         Ok(())

@@ -6,7 +6,7 @@ use tokio::time::sleep;
 
 use crate::{
     ErrorKind, Executed, RpcError, carrier::tls::ServerCertificate, config::ClientSettings,
-    session::calling::CallPermits,
+    session::calling::CallPermits, sys::random::random,
 };
 
 /// Returns a future that runs as long as a connection. `chain` contains the certificates of its server.
@@ -23,7 +23,7 @@ pub(super) fn watch_certificates(
     chain: Vec<Vec<u8>>,
     permits: Arc<CallPermits>,
 ) -> impl Future<Output = RpcError> + use<> {
-    let ages = settings.connection.age_max.zip(settings.connection.replacement_age(rand::random()));
+    let ages = settings.connection.age_max.zip(settings.connection.replacement_age(random()));
     let server = ages.and_then(|_| ServerCertificate::new(settings, server_name, chain));
     let own = Arc::clone(&settings.transport.certificates);
     async move {

@@ -9,7 +9,10 @@ use std::{collections::VecDeque, mem, thread, time::Duration};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use crate::{proto::LANE_MESSAGE_BYTES_MAX, sys::runtime::try_thread};
+use crate::{
+    proto::LANE_MESSAGE_BYTES_MAX,
+    sys::{random::is_seeded, runtime::try_thread},
+};
 
 /// Makes room for `bytes` more bytes in `out`, which may move to a spare buffer for that.
 #[inline]
@@ -75,6 +78,10 @@ impl Spare {
     /// Returns the newest buffer that has room for `needed` bytes. The limits count only the length of a message, so
     /// the buffer is at most twice as large, like a `Vec` that has grown.
     pub(crate) fn take(&'static self, needed: usize) -> Option<Vec<u8>> {
+        // The capacity of a spare buffer depends on other threads and on real time.
+        if is_seeded() {
+            return None;
+        }
         let mut state = self.state.lock();
         if mem::replace(&mut state.demand, Demand::Recent) == Demand::None {
             drop(state);

@@ -12,6 +12,7 @@ use crate::{
     login::PERMIT_REFLECTION,
     reflection::ServiceDescription,
     server::ServerShared,
+    sys::random::random,
 };
 
 /// The server of a `ServerChannel`, as a gateway sees it.
@@ -63,7 +64,7 @@ impl LocalServer {
 
     /// Returns the age at which the client of a new connection should replace it.
     pub fn replacement_age(&self) -> Option<Duration> {
-        self.0.config.settings().connection.replacement_age(rand::random())
+        self.0.config.settings().connection.replacement_age(random())
     }
 
     /// Returns the descriptions of the server's services.

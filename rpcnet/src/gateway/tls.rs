@@ -15,6 +15,7 @@ use crate::{
         tls::{ClientCertificate, Versions},
     },
     limits::Accounts,
+    sys::random::random,
 };
 
 /// Accepts the TLS connections of HTTP clients.
@@ -77,7 +78,7 @@ impl TlsServer {
 
     /// Returns the age at which the client of a new connection should replace it.
     pub fn replacement_age(&self) -> Option<Duration> {
-        self.config.settings().connection.replacement_age(rand::random())
+        self.config.settings().connection.replacement_age(random())
     }
 
     /// Waits until the certificate of a new client is no longer trusted.

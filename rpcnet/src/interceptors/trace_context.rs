@@ -2,7 +2,7 @@
 
 use std::{fmt, str::FromStr};
 
-use crate::{Context, Metadata};
+use crate::{Context, Metadata, sys::random::random};
 
 /// The position of a call in a distributed trace, as defined by the W3C.
 ///
@@ -68,10 +68,10 @@ impl TraceContext {
     /// parent.
     pub(super) fn next(parent: Option<Self>) -> Self {
         // The id must not be zero.
-        let span_id = rand::random::<u64>() | 1;
+        let span_id = random::<u64>() | 1;
         match parent {
             Some(parent) => Self { span_id, ..parent },
-            None => Self { trace_id: rand::random::<u128>() | 1, span_id, is_sampled: true },
+            None => Self { trace_id: random::<u128>() | 1, span_id, is_sampled: true },
         }
     }
 }

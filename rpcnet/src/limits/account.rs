@@ -1,7 +1,7 @@
 //! The accounts of a server's peers.
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::BTreeMap,
     fmt,
     net::SocketAddr,
     ops::Index,
@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     lifecycle::Lifecycle,
-    sys::{PerRuntime, SCHEDULING_DELAY_MAX},
+    sys::{PerRuntime, SCHEDULING_DELAY_MAX, random::RepeatableMap},
     target::PeerKey,
     timing::log_limit::LogLimit,
 };
@@ -93,7 +93,7 @@ pub(crate) struct Accounts {
     pub(crate) log_limit: LogLimit,
     pub(crate) shares: Shares,
     pub(super) used: Counters,
-    peers: Mutex<HashMap<PeerKey, Arc<Account>>>,
+    peers: Mutex<RepeatableMap<PeerKey, Arc<Account>>>,
     /// The number of threads that run handlers.
     pub(super) threads: usize,
 }

@@ -22,7 +22,7 @@ use super::{
 use crate::{
     Context, ErrorKind, Executed, RpcError, codec,
     input::peer_text::printable,
-    sys::runtime::{JoinSet, SystemInstant},
+    sys::runtime::{Instant, JoinSet},
 };
 
 /// Compares schemas, one at a time and with a limited share of a core. The share is limited because every client may
@@ -36,7 +36,7 @@ pub(super) struct Comparisons {
 struct State {
     /// Each comparison moves this time forward by [`CORE_PARTS`] times its own duration. Comparisons are refused while
     /// it is too far in the future.
-    used_until: SystemInstant,
+    used_until: Instant,
     /// The hashes of the latest descriptions from clients, each with the encoded differences from the server's. They
     /// are kept because many clients send the same description during an update.
     results: VecDeque<(u64, Bytes)>,
@@ -44,7 +44,7 @@ struct State {
 
 impl Comparisons {
     pub(super) fn new() -> Self {
-        let state = State { used_until: SystemInstant::now(), results: VecDeque::new() };
+        let state = State { used_until: Instant::now(), results: VecDeque::new() };
         Self { state: Mutex::new(state), hasher: RandomState::new() }
     }
 }
@@ -82,7 +82,7 @@ impl Registry {
             results.push_back(result);
             return Ok(differences);
         }
-        let started = SystemInstant::now();
+        let started = Instant::now();
         if *used_until > started + BURST {
             return Err(busy());
         }

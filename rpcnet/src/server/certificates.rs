@@ -5,7 +5,7 @@ use std::{future::pending, net::SocketAddr, sync::Arc};
 use tokio::time::sleep;
 
 use super::ServerShared;
-use crate::{carrier::tls::ClientCertificate, proto::CloseCode, session::serving::Session};
+use crate::{carrier::tls::ClientCertificate, proto::CloseCode, session::serving::Session, sys::random::random};
 
 /// Loads changed certificate files and warns before the certificate expires, until the server stops.
 pub(super) async fn check(server: Arc<ServerShared>) {
@@ -28,7 +28,7 @@ pub(super) async fn replace_when_old(
     certificate: Option<&ClientCertificate>,
 ) -> CloseCode {
     let settings = &server.config.settings().connection;
-    let Some((age_max, replaced_at)) = settings.age_max.zip(settings.replacement_age(rand::random())) else {
+    let Some((age_max, replaced_at)) = settings.age_max.zip(settings.replacement_age(random())) else {
         return pending().await;
     };
     sleep(replaced_at).await;

@@ -1,9 +1,6 @@
 //! Passes a slot from one call of a resumable stream to the next.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Weak},
-};
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
@@ -20,13 +17,14 @@ use crate::{
     proto::SlotLookup,
     sys::{
         Latch,
+        random::{RepeatableMap, random},
         runtime::{spawn, timeout},
     },
 };
 
 /// The resumable streams that have a slot of a pool.
 #[derive(Default)]
-pub(super) struct SeatedStreams(Mutex<HashMap<SlotLookup, Seated>>);
+pub(super) struct SeatedStreams(Mutex<RepeatableMap<SlotLookup, Seated>>);
 
 struct Seated {
     slot: Weak<Occupied>,
@@ -60,7 +58,7 @@ pub(crate) struct StreamCall {
 impl StreamCall {
     /// A call keeps the ticket that it brings, so that a stream has the same one at each server.
     pub(crate) fn new(method_id: u64, context: &Context) -> Arc<Self> {
-        let stream = SlotLookup { method_id, ticket: ticket_in(context.metadata()).unwrap_or_else(rand::random) };
+        let stream = SlotLookup { method_id, ticket: ticket_in(context.metadata()).unwrap_or_else(random) };
         Arc::new(Self { stream, cancel: context.cancel_handle(), superseded: Latch::default() })
     }
 

@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::atomic::{AtomicU64, Ordering},
     time::Duration,
 };
 
@@ -15,6 +16,7 @@ static LOG: LogLimit = LogLimit::new();
 /// The work in the slots of a pool. Another task checks it, because a blocked handler cannot report itself.
 pub(super) struct RunningWork {
     all: Mutex<BTreeMap<WorkId, Work>>,
+    next_number: AtomicU64,
     /// How long work may outlive its deadline, or its cancellation if it has none, before it is stuck.
     stuck_after: Duration,
 }
@@ -26,6 +28,8 @@ pub(super) type WorkId = usize;
 pub(crate) type BatchId = usize;
 
 struct Work {
+    /// The position in the order of starts. Unlike an address, it repeats in a simulation.
+    number: u64,
     context: Context,
     slot: WeakSlot,
     stream: Option<SlotLookup>,
@@ -43,11 +47,13 @@ enum Stage {
 
 impl RunningWork {
     pub(super) fn new(stuck_after: Duration) -> Self {
-        Self { all: Mutex::default(), stuck_after }
+        Self { all: Mutex::default(), next_number: AtomicU64::new(0), stuck_after }
     }
 
     pub(super) fn insert(&self, id: WorkId, context: Context, slot: WeakSlot, stream: Option<SlotLookup>) {
-        self.all.lock().insert(id, Work { context, slot, stream, stage: Stage::InTime, batches: BTreeSet::new() });
+        let number = self.next_number.fetch_add(1, Ordering::Relaxed);
+        let work = Work { number, context, slot, stream, stage: Stage::InTime, batches: BTreeSet::new() };
+        self.all.lock().insert(id, work);
     }
 
     /// Removes work that has ended. Returns whether it was stuck.
@@ -87,12 +93,12 @@ impl RunningWork {
 
     /// Logs the work that has become stuck. Returns the slots of the calls that have ended since the last check.
     pub(super) fn check(&self, now: Instant) -> Vec<WeakSlot> {
-        let mut overdue = Vec::new();
+        let mut overdue = BTreeMap::new();
         let mut stuck = Vec::new();
         for work in self.all.lock().values_mut().filter(|work| work.stage != Stage::Stuck) {
             let stage = work.stage_at(now, self.stuck_after);
             if work.stage == Stage::InTime && stage != Stage::InTime {
-                overdue.push(work.slot.clone());
+                overdue.insert(work.number, work.slot.clone());
             }
             if stage == Stage::Stuck {
                 stuck.push(work.context.clone());
@@ -100,7 +106,7 @@ impl RunningWork {
             work.stage = stage;
         }
         stuck.iter().for_each(|context| log_stuck(context, self.stuck_after));
-        overdue
+        overdue.into_values().collect()
     }
 }
 

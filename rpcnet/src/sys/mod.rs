@@ -1,4 +1,4 @@
-//! Sockets, clocks and threads: the code that depends on the operating system.
+//! Sockets, clocks, threads and random numbers: the code that depends on the operating system.
 //!
 //! `build.rs` defines `cfg(linux)` and `cfg(macos)`. Outside of this module, they only switch off the hand-over.
 //! `cfg(browser)` selects whole modules.
@@ -12,6 +12,7 @@ pub(crate) mod error_queue;
 mod latch;
 #[cfg(not(browser))]
 pub(crate) mod port;
+pub(crate) mod random;
 #[cfg(not(browser))]
 #[cfg_attr(not(linux), path = "portable_readiness.rs")]
 mod readiness;

@@ -9,7 +9,10 @@ use std::{
 use parking_lot::Mutex;
 use tracing::Level;
 
-use crate::sys::runtime::{Instant, Runtime, sleep_until};
+use crate::sys::{
+    random::is_seeded,
+    runtime::{Instant, Runtime, sleep_until},
+};
 
 /// Allows one log line per interval for each kind of event, and counts the suppressed ones.
 ///
@@ -81,7 +84,8 @@ impl LogLimit {
     fn next_of(&self, lines_max: u32, level: Level, kind: &'static str) -> Option<u64> {
         let mut state = self.0.lock();
         let line = state.next_line(lines_max, level, kind);
-        if line.is_none() && !state.has_task {
+        // Most limits are static, so other simulations would decide whether a seeded one gets the task.
+        if line.is_none() && !state.has_task && !is_seeded() {
             // Without a tokio runtime, no summary is logged. The next log line still contains the number.
             if let Ok(runtime) = Runtime::try_current() {
                 state.has_task = true;

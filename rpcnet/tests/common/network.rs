@@ -51,6 +51,7 @@ fn simulate(test: LocalBoxFuture<'static, ()>) {
     let seed = seed.expect("TEST_CLUSTER_SEED is a number");
     eprintln!("simulated with TEST_CLUSTER_SEED={seed}");
     NEXT_PORT.set(FIRST_PORT);
+    let _seeded = rpcnet::__internal::random::SeededThread::new(seed);
     let mut simulation =
         turmoil::Builder::new().rng_seed(seed).simulation_duration(TIME_LIMIT).udp_capacity(PACKETS_PER_SOCKET).build();
     simulation.client("test", async {

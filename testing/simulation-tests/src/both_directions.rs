@@ -13,7 +13,7 @@ use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use rpcnet::{Identity, ServerConfigBuilder, ShutdownOutcome, prelude::*, stream};
 use tokio::time::{sleep, timeout};
 
-use crate::{Ended, Report};
+use crate::{BuildSeeded, Ended, Report};
 
 #[rpcnet::service]
 trait Chain {
@@ -180,14 +180,13 @@ pub fn run(seed: u64) -> Report {
     let fault = if seed.is_multiple_of(2) { Fault::None } else { faults[(seed / 2) as usize % faults.len()] };
     let (permits, fault_at) = (4 << random.random_range(0..3), Duration::from_millis(random.random_range(0..300)));
     let mut sim = turmoil::Builder::new()
-        .rng_seed(seed)
         .enable_random_order()
         .simulation_duration(Duration::MAX)
         .min_message_latency(Duration::from_millis(1))
         .max_message_latency(Duration::from_millis(random.random_range(2..10)))
         .udp_capacity(4096)
         .repair_rate(1.0)
-        .build();
+        .build_seeded(seed);
     let (identity, log) = (Identity::self_signed([HUB]).expect("a name"), Arc::<Mutex<Log>>::default());
     for name in [HUB, DEVICE] {
         let host = Host { name, seed, permits, fault, fault_at, identity: identity.clone(), log: Arc::clone(&log) };

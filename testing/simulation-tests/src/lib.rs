@@ -14,10 +14,12 @@ pub mod ordinary;
 mod pause;
 mod plan;
 pub mod rolling_update;
+mod seeded;
 mod service;
 mod simulation;
 
 pub use check::check;
 pub use ledger::{Ended, Ledger, Outcome, Record};
 pub use plan::{Call, Fault, Network, Plan, Shape};
+pub use seeded::{BuildSeeded, SeededSim, first_seed, seeds_or};
 pub use simulation::{Report, run};

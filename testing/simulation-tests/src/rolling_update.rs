@@ -20,7 +20,7 @@ use tokio::{task::JoinSet, time::sleep};
 use turmoil::{Builder, Sim};
 
 use crate::{
-    Report,
+    BuildSeeded, Report,
     ledger::{Ended, Ledger},
 };
 
@@ -241,13 +241,12 @@ fn violated_promise(call: &Call, started: u32, ended: Option<&Ended>) -> Option<
 
 fn simulate(plan: &Plan, ledger: &Arc<Ledger>) -> Outcome {
     let mut sim = Builder::new()
-        .rng_seed(plan.seed)
         .simulation_duration(DURATION_MAX)
         .tick_duration(Duration::from_millis(1))
         .min_message_latency(Duration::from_millis(1))
         .max_message_latency(Duration::from_millis(3))
         .udp_capacity(1024)
-        .build();
+        .build_seeded(plan.seed);
     let identity = Identity::self_signed([NAME])?;
     let announcements: Arc<[Announcements]> = plan.addresses.iter().map(|_| Announcements::default()).collect();
     let mut hosts = Vec::new();

@@ -17,7 +17,7 @@ use tokio::{
 use turmoil::{Builder, Sim};
 
 use crate::{
-    caller,
+    BuildSeeded, caller,
     check::{DEADLINE, check},
     ledger::{Ended, Ledger},
     pause::{self, Pauses},
@@ -80,7 +80,6 @@ type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 
 fn simulate(plan: &Plan, ledger: &Arc<Ledger>, commands: watch::Sender<Command>) -> Outcome {
     let mut sim = Builder::new()
-        .rng_seed(plan.seed)
         .simulation_duration(DURATION_MAX)
         .tick_duration(TICK)
         .min_message_latency(plan.network.latency.start)
@@ -88,7 +87,7 @@ fn simulate(plan: &Plan, ledger: &Arc<Ledger>, commands: watch::Sender<Command>)
         .fail_rate(plan.network.loss)
         .repair_rate(1.0)
         .udp_capacity(1024)
-        .build();
+        .build_seeded(plan.seed);
     let identity = Identity::self_signed([SERVER])?;
     {
         let (identity, ledger, commands) = (identity.clone(), Arc::clone(ledger), commands.clone());

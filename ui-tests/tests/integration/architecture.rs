@@ -65,6 +65,20 @@ fn only_carriers_and_certificates_use_the_libraries_of_tls() -> io::Result<()> {
 }
 
 #[test]
+fn random_numbers_come_from_the_generator_that_simulations_seed() -> io::Result<()> {
+    let mut users = Vec::new();
+    for (file, path) in files(&workspace().join("rpcnet/src"), Vec::new())? {
+        let code = read_code(&file)?;
+        if code.contains("rand::random") || code.contains("rand::rng(") {
+            users.push(path.join("::"));
+        }
+    }
+    // The first draws one secret for the whole process, which simulated servers do not use.
+    assert_eq!(users, ["carrier::quic::reset", "sys::random"]);
+    Ok(())
+}
+
+#[test]
 fn modules_of_a_browser_import_nothing_of_the_server() -> io::Result<()> {
     let source = workspace().join("rpcnet/src");
     let of_server =

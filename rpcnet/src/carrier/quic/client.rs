@@ -125,6 +125,8 @@ impl Endpoint {
                 .with_event((recorder, frame_observer))?
                 .with_packet_interceptor(packet_filter)?
                 .with_congestion_controller(controllers)?;
+            #[cfg(feature = "simulation")]
+            let builder = builder.with_random(super::simulated::random::Randomness)?;
             Ok(builder.start()?)
         };
         Ok(Arc::new(Self { quic: start().map_err(refused)?, socket, log }))

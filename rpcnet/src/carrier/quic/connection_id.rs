@@ -2,6 +2,8 @@
 
 use s2n_quic::provider::connection_id::{ConnectionInfo, Generator, LocalId, Validator};
 
+use crate::sys::random::random;
+
 /// The first bytes of all connection ids of an endpoint, which identify the endpoint among all that share the port.
 ///
 /// They reveal to observers which endpoint a connection uses, and nothing else.
@@ -10,7 +12,7 @@ pub(crate) struct Tag(pub(crate) [u8; TAG_BYTES]);
 
 impl Tag {
     pub(crate) fn random() -> Self {
-        Self(rand::random())
+        Self(random())
     }
 
     /// Returns the start of a packet's destination connection id (RFC 8999, section 5).
@@ -50,7 +52,7 @@ impl ConnectionIds {
 
 impl Generator for ConnectionIds {
     fn generate(&mut self, _: &ConnectionInfo<'_>) -> LocalId {
-        let mut id: [u8; ID_BYTES_MAX] = rand::random();
+        let mut id: [u8; ID_BYTES_MAX] = random();
         if let Some(Tag(tag)) = self.tag {
             id[..TAG_BYTES].copy_from_slice(&tag);
         }

@@ -86,6 +86,8 @@ impl Listener {
                 .with_event((recorder, frame_observer))?
                 .with_packet_interceptor(packet_filter)?
                 .with_congestion_controller(controllers)?;
+            #[cfg(feature = "simulation")]
+            let builder = builder.with_random(super::simulated::random::Randomness)?;
             Ok(builder.start()?)
         };
         Ok(Self { endpoint: start().map_err(refused)?, config: config.clone(), socket })

@@ -5,6 +5,7 @@
 //! forever, because virtual time does not advance while a task is busy.
 
 pub(super) mod io;
+pub(super) mod random;
 
 use std::net::SocketAddr;
 

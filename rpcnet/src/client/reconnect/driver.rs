@@ -9,6 +9,7 @@ use crate::{
     session::calling::{Connection, silent_error},
     sys::{
         SCHEDULING_DELAY_MAX,
+        random::random,
         runtime::{Instant, timeout},
     },
     timing::backoff::Pause,
@@ -109,14 +110,14 @@ impl<O: Owner> Driver<O> {
     /// Makes attempts until one succeeds.
     async fn connect(&mut self) -> Established {
         self.history.has_silent_connection = self.machine.state() == State::Silent;
-        let mut pause = self.machine.pause(Instant::now(), rand::random());
+        let mut pause = self.machine.pause(Instant::now(), random());
         loop {
             self.owner.pause(pause, self.history).await;
             let error = match self.owner.dial(self.history).await {
                 Ok(established) => return established,
                 Err(error) => error,
             };
-            pause = self.machine.pause(Instant::now(), rand::random());
+            pause = self.machine.pause(Instant::now(), random());
             let event = if error.is_refusal() { Event::Refused } else { Event::Failed };
             // The failure holds until the next attempt.
             let retry_at = Instant::now() + pause.wanted;

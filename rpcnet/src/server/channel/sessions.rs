@@ -1,19 +1,16 @@
 //! Finds the session of a caller, and ends all sessions when the server stops.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Once, Weak},
-};
+use std::sync::{Arc, Once, Weak};
 
 use parking_lot::Mutex;
 
-use crate::{RemoteCaller, dispatch::LocalSession, server::ServerShared};
+use crate::{RemoteCaller, dispatch::LocalSession, server::ServerShared, sys::random::RepeatableMap};
 
 /// The sessions of a server's channels. Concurrent calls of one caller share a session, even if a gateway asks for
 /// a channel for each of them.
 pub(crate) struct LocalSessions {
     /// The key is `None` for the calls of this program.
-    by_caller: Mutex<HashMap<Option<RemoteCaller>, Weak<LocalSession>>>,
+    by_caller: Mutex<RepeatableMap<Option<RemoteCaller>, Weak<LocalSession>>>,
     stop_task: Once,
 }
 

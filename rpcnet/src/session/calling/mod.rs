@@ -68,6 +68,8 @@ pub struct Connection {
     /// `None` if the server has no login.
     login: Option<LoginResult>,
     opened_at: Instant,
+    /// Unique in this process, and greater for a later connection.
+    number: u64,
     schemas: ServerSchemas,
     /// The runtime of the lanes' tasks.
     runtime: Runtime,

@@ -1,6 +1,14 @@
 //! Opens the calling half of a session, and runs its background tasks.
 
-use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
+use std::{
+    convert::Infallible,
+    future::pending,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
 use bytes::{BufMut, BytesMut};
 use futures::future::OptionFuture;
@@ -87,6 +95,7 @@ impl Connection {
     where
         W: Future<Output = RpcError> + Send + 'static,
     {
+        static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
         let opened_at = Instant::now();
         let (mut control, mut send, hello, schemas) = greet(&carrier, &settings, load_reports).await?;
         let is_duplex = hello.is_duplex() && !matches!(settings.direction, Direction::Forward);
@@ -177,6 +186,7 @@ impl Connection {
             node: hello.node(),
             login,
             opened_at,
+            number: NEXT_NUMBER.fetch_add(1, Ordering::Relaxed),
             schemas,
             runtime,
             pools,

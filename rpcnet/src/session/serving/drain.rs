@@ -9,7 +9,6 @@
 //! without a response never ran, and sends them again elsewhere.
 
 use std::{
-    collections::HashMap,
     mem,
     sync::{
         Arc,
@@ -31,16 +30,17 @@ use crate::{
     lifecycle::Lifecycle,
     limits::Resource,
     proto::{CloseCode, LANES_MAX, ProtocolError},
+    sys::random::RepeatableMap,
 };
 
 /// The work that must finish before a connection can be closed.
 #[derive(Default)]
 pub(super) struct Drain {
     /// The lanes that are open or have unacknowledged responses, keyed by stream id.
-    lanes: Mutex<HashMap<u64, Arc<ResponseQueue>>>,
+    lanes: Mutex<RepeatableMap<u64, Arc<ResponseQueue>>>,
     /// The calls with their own streams whose responses are not acknowledged, keyed by stream id. The context is set
     /// when the handler starts.
-    calls: Mutex<HashMap<u64, Option<Context>>>,
+    calls: Mutex<RepeatableMap<u64, Option<Context>>>,
     /// Whether a response to a call on a lane was sent on a separate stream.
     pub(super) used_response_stream: AtomicBool,
     /// Whether the lanes must end. No calls are in flight then.

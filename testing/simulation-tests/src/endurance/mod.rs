@@ -26,7 +26,7 @@ use tokio::{
 };
 use turmoil::Builder;
 
-use crate::Report;
+use crate::{BuildSeeded, Report};
 use link::{Condition, relay};
 use plan::{FaultKind, Plan, Topology};
 
@@ -77,6 +77,13 @@ impl Feed for Worker {
 /// Simulates a seed.
 pub fn run(seed: u64) -> Report {
     let plan = Plan::new(seed);
+    let mut sim = Builder::new()
+        .simulation_duration(DURATION_MAX)
+        .tick_duration(TICK)
+        .min_message_latency(Duration::ZERO)
+        .max_message_latency(Duration::ZERO)
+        .udp_capacity(1024)
+        .build_seeded(seed);
     let world = Arc::new(World {
         identity: Identity::self_signed(["localhost"]).expect("a valid name"),
         links: (0..plan.workers).map(|_| Condition::new(None)).collect(),
@@ -84,14 +91,6 @@ pub fn run(seed: u64) -> Report {
         violations: Mutex::default(),
         plan,
     });
-    let mut sim = Builder::new()
-        .rng_seed(seed)
-        .simulation_duration(DURATION_MAX)
-        .tick_duration(TICK)
-        .min_message_latency(Duration::ZERO)
-        .max_message_latency(Duration::ZERO)
-        .udp_capacity(1024)
-        .build();
     for index in 0..world.plan.workers {
         let world = Arc::clone(&world);
         sim.host(worker_host(index), move || Arc::clone(&world).work(index));

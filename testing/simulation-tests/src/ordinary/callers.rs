@@ -1,6 +1,6 @@
-//! Makes the calls of a plan, and records the failures of the well-behaved callers.
+//! Makes the calls of a plan, and records their ends.
 
-use std::{sync::Arc, time::Duration};
+use std::{fmt, sync::Arc, time::Duration};
 
 use futures::TryStreamExt;
 use parking_lot::Mutex;
@@ -14,17 +14,34 @@ use super::{
 };
 
 #[derive(Debug, Default)]
-pub(super) struct Failures {
-    /// The failed unary calls, in the order of their ends.
-    pub(super) calls: Vec<Failure>,
+pub(super) struct Outcome {
+    /// The unary calls, in the order of their ends.
+    pub(super) calls: Vec<End>,
     /// The errors that have ended subscriptions.
     pub(super) subscriptions: Vec<String>,
 }
 
+impl Outcome {
+    /// Returns the failed calls of the well-behaved callers.
+    pub(super) fn failures(&self) -> impl Iterator<Item = &End> {
+        self.calls.iter().filter(|end| end.error.is_some() && end.call.is_well_behaved)
+    }
+}
+
+/// The end of a unary call.
 #[derive(Debug)]
-pub(super) struct Failure {
+pub(super) struct End {
+    pub(super) call: Call,
     pub(super) at: Duration,
-    pub(super) error: String,
+    error: Option<String>,
+}
+
+impl fmt::Display for End {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Call { method, work, at: start, session, .. } = self.call;
+        let result = self.error.as_deref().unwrap_or("ok");
+        write!(f, "{start:.3?} to {:?}, {method:?} of {work:.0?}, session {session:?}: {result}", self.at)
+    }
 }
 
 /// Runs the application until its last short call has ended. `channel` returns the channel for an affinity key.
@@ -33,28 +50,27 @@ pub(super) async fn run(
     setup: Setup,
     start: Instant,
     channel: impl Fn(Option<u32>) -> AnyChannel,
-) -> Failures {
-    let failures = Arc::new(Mutex::new(Failures::default()));
+) -> Outcome {
+    let outcome = Arc::new(Mutex::new(Outcome::default()));
     for &pause in &plan.subscriptions {
         let client = ShopClient::new(channel(None));
-        let failures = Arc::clone(&failures);
+        let outcome = Arc::clone(&outcome);
         tokio::spawn(async move {
             let error = subscribe(client, pause).await.err().map(|error| error.to_string());
-            failures.lock().subscriptions.push(error.unwrap_or_default());
+            outcome.lock().subscriptions.push(error.unwrap_or_default());
         });
     }
     for &call in &plan.calls {
         sleep_until(start + call.at).await;
         let result = send(ShopClient::new(channel(call.session)), call, setup);
-        let failures = Arc::clone(&failures);
+        let outcome = Arc::clone(&outcome);
         tokio::spawn(async move {
-            if let Some(error) = result.await.err().filter(|_| call.is_well_behaved) {
-                failures.lock().calls.push(Failure { at: start.elapsed(), error: error.to_string() });
-            }
+            let error = result.await.err().map(|error| error.to_string());
+            outcome.lock().calls.push(End { call, at: start.elapsed(), error });
         });
     }
     sleep_until(start + plan.end + TIMEOUT).await;
-    std::mem::take(&mut failures.lock())
+    std::mem::take(&mut outcome.lock())
 }
 
 async fn send(client: ShopClient<AnyChannel>, call: Call, setup: Setup) -> Result<(), CallError<HandlerError>> {

@@ -21,20 +21,20 @@ use turmoil::{Builder, Result, Sim};
 
 use super::{
     Plan, Setup,
-    callers::{self, Failures},
+    callers::{self, Outcome},
     plan::{DISTURBED_AT, Disturbance, Route},
     service::{ShopServer, Worker},
 };
+use crate::BuildSeeded;
 
-pub(super) fn run(plan: &Plan, setup: Setup) -> Result<Failures> {
+pub(super) fn run(plan: &Plan, setup: Setup) -> Result<Outcome> {
     let mut sim = Builder::new()
-        .rng_seed(plan.seed)
         .simulation_duration(2 * plan.end)
         .tick_duration(LATENCY)
         .min_message_latency(LATENCY)
         .max_message_latency(LATENCY)
         .udp_capacity(4096)
-        .build();
+        .build_seeded(plan.seed);
     let world = Rc::new(World { plan: plan.clone(), setup, identity: Identity::self_signed([SERVER_NAME])? });
     for (index, name) in WORKERS[..plan.workers.count].iter().enumerate() {
         let world = Rc::clone(&world);
@@ -44,15 +44,15 @@ pub(super) fn run(plan: &Plan, setup: Setup) -> Result<Failures> {
         let world = Rc::clone(&world);
         sim.host(DIRECTOR, move || Rc::clone(&world).direct());
     }
-    let failures = Rc::new(Cell::new(Failures::default()));
-    let reported = Rc::clone(&failures);
+    let outcome = Rc::new(Cell::new(Outcome::default()));
+    let reported = Rc::clone(&outcome);
     sim.client(CALLER, async move {
         reported.set(world.call().await?);
         Ok(())
     });
     disturb(plan, &mut sim)?;
     sim.run()?;
-    Ok(failures.take())
+    Ok(outcome.take())
 }
 
 /// Runs the simulation until the disturbance is over.
@@ -121,7 +121,7 @@ impl World {
         std::future::pending().await
     }
 
-    async fn call(&self) -> Result<Failures> {
+    async fn call(&self) -> Result<Outcome> {
         let start = Instant::now();
         if self.plan.route == Route::Balanced {
             let workers = self.workers().await?;

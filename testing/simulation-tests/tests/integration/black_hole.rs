@@ -5,6 +5,7 @@ use std::{cell::Cell, error::Error, future::pending, rc::Rc, time::Duration};
 use rpcnet::{
     CallError, Client, ClientConfig, ErrorKind, Executed, Identity, RpcError, Server, ServerConfig, prelude::*,
 };
+use simulation_tests::{BuildSeeded, first_seed};
 use tokio::time::{Instant, sleep};
 use turmoil::Builder;
 
@@ -83,7 +84,7 @@ fn simulate(
         .min_message_latency(LATENCY)
         .max_message_latency(LATENCY)
         .udp_capacity(1024)
-        .build();
+        .build_seeded(first_seed());
     let identity = Identity::self_signed([SERVER])?;
     let trusted = identity.clone();
     sim.host(SERVER, move || {

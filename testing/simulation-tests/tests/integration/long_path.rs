@@ -3,6 +3,7 @@
 use std::{net::Ipv4Addr, time::Duration};
 
 use rpcnet::{Client, ClientConfig, ClientConfigBuilder, Identity, Server, ServerConfig, prelude::*};
+use simulation_tests::{BuildSeeded, first_seed};
 use tokio::time::Instant;
 use turmoil::Builder;
 
@@ -32,7 +33,7 @@ fn simulate(client: impl AsyncFnOnce(ClientConfigBuilder) -> turmoil::Result + '
         .min_message_latency(ROUND_TRIP / 2)
         .max_message_latency(ROUND_TRIP / 2)
         .udp_capacity(PACKETS_IN_FLIGHT_MAX)
-        .build();
+        .build_seeded(first_seed());
     let identity = Identity::self_signed([SERVER]).expect("an identity");
     let trusting = ClientConfig::trusting(&identity).with_simulated_network();
     sim.host(SERVER, move || serve(identity.clone()));

@@ -12,6 +12,7 @@ mod outages;
 mod own_slot;
 mod poison;
 mod real_time;
+mod repetition;
 mod restarts;
 mod resume;
 mod seeds;

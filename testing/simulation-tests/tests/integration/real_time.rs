@@ -3,6 +3,7 @@
 use std::{net::Ipv4Addr, thread, time::Duration};
 
 use rpcnet::{ClientConfig, Server, ServerConfig};
+use simulation_tests::{BuildSeeded, first_seed};
 use tokio::time::sleep;
 
 #[rpcnet::service]
@@ -20,7 +21,7 @@ impl Timer for Sleeper {
 
 #[test]
 fn calls_outlast_a_real_pause_as_long_as_the_idle_timeout() -> turmoil::Result {
-    let mut sim = turmoil::Builder::new().build();
+    let mut sim = turmoil::Builder::new().build_seeded(first_seed());
     sim.client("both", async {
         let config = ServerConfig::development().with_simulated_network().with_bind_addr((Ipv4Addr::LOCALHOST, PORT));
         let server = Server::builder(config.build()?).service(TimerServer::new(Sleeper)).start().await?;

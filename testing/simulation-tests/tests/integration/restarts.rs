@@ -3,11 +3,12 @@
 use std::{cell::Cell, error::Error, net::Ipv4Addr, rc::Rc, sync::Arc, time::Duration};
 
 use rpcnet::{ConfigError, Identity, ShutdownOutcome, prelude::*};
+use simulation_tests::{BuildSeeded, SeededSim, first_seed};
 use tokio::{
     sync::Notify,
     time::{Instant, sleep},
 };
-use turmoil::{Builder, Sim};
+use turmoil::Builder;
 
 #[rpcnet::service]
 trait Sums {
@@ -111,14 +112,14 @@ fn wait_in_silence() -> Result<(), Box<dyn Error>> {
     sim.run()
 }
 
-fn network() -> Sim<'static> {
+fn network() -> SeededSim {
     Builder::new()
         .simulation_duration(Duration::from_secs(60))
         .tick_duration(Duration::from_millis(1))
         .min_message_latency(LATENCY)
         .max_message_latency(LATENCY)
         .udp_capacity(1024)
-        .build()
+        .build_seeded(first_seed())
 }
 
 fn simulate() -> Result<(), Box<dyn Error>> {

@@ -9,7 +9,6 @@
 
 use std::{
     env,
-    ops::Range,
     sync::{
         Mutex,
         atomic::{AtomicUsize, Ordering},
@@ -18,12 +17,12 @@ use std::{
 };
 
 use rpcnet::Executed;
-use simulation_tests::{Ended, Plan, Report, both_directions, endurance, ordinary, rolling_update, run};
+use simulation_tests::{Ended, Plan, Report, both_directions, endurance, ordinary, rolling_update, run, seeds_or};
 
 #[test]
 fn all_guarantees_hold_with_faults_of_the_network_and_the_server() {
     let seeds = seeds();
-    let enough = seeds.end - seeds.start >= SEEDS;
+    let enough = (0..SEEDS).all(|seed| seeds.contains(&seed));
     let ends = check(seeds, |seed| run(&Plan::new(seed)));
     // Checks that the seeds cover all kinds of results.
     let seen = |end: fn(&Ended) -> bool| ends.iter().any(end);
@@ -68,10 +67,14 @@ fn streams_and_calls_endure_pauses_and_outages_on_slow_links() {
 #[test]
 #[expect(clippy::print_stdout, reason = "`--nocapture` shows the figures of each seed")]
 fn no_mechanism_hurts_an_ordinary_application() {
-    check(chosen_seeds().map_or(ORDINARY_SEEDS.to_vec(), Vec::from_iter), |seed| {
+    check(seeds_or(ORDINARY_SEEDS), |seed| {
         let comparison = ordinary::Comparison::run(ordinary::Plan::new(seed)).expect("no host fails");
         println!("seed {seed}: {comparison}");
-        Report { violations: comparison.violations(), ends: Vec::new() }
+        let violations = comparison.violations();
+        if !violations.is_empty() || env::var_os("SIMULATION_SEED").is_some() {
+            comparison.failures().for_each(|failure| println!("seed {seed}, {failure}"));
+        }
+        Report { violations, ends: Vec::new() }
     });
 }
 
@@ -103,16 +106,8 @@ fn check(seeds: impl IntoIterator<Item = u64>, run: fn(u64) -> Report) -> Vec<En
     all.into_inner().expect("no panic in here")
 }
 
-fn seeds() -> Range<u64> {
-    chosen_seeds().unwrap_or(0..SEEDS)
-}
-
-fn chosen_seeds() -> Option<Range<u64>> {
-    let number = |name| env::var(name).ok().map(|text| text.parse().expect("a number"));
-    match (number("SIMULATION_SEED"), number("SIMULATION_SEEDS")) {
-        (Some(seed), _) => Some(seed..seed + 1),
-        (None, count) => count.map(|count| 0..count),
-    }
+fn seeds() -> Vec<u64> {
+    seeds_or(0..SEEDS)
 }
 
 /// The default number of seeds. Simulating them takes a few seconds.

@@ -4,6 +4,7 @@ use std::{future::pending, net::Ipv4Addr, rc::Rc, time::Duration};
 
 use rpcnet::{Client, ClientConfig, Identity, Server, ServerConfig, ShutdownOutcome};
 use rpcnet_cluster::{ClusterConfig, ClusterConfigBuilder, ClusterKey, ClusterMembership, Profile, ServerBuilderExt};
+use simulation_tests::{BuildSeeded, first_seed};
 use tokio::{sync::Barrier, time::Instant};
 
 #[test]
@@ -12,7 +13,7 @@ fn shutdown_takes_less_than_a_second_with_unreachable_peers() -> turmoil::Result
         .simulation_duration(Duration::from_secs(600))
         .min_message_latency(LATENCY)
         .max_message_latency(LATENCY)
-        .build();
+        .build_seeded(first_seed());
     let identity = Identity::self_signed([SERVER])?;
     let (started, connected) = (Rc::new(Barrier::new(3)), Rc::new(Barrier::new(3)));
     for host in ["idle", "vanished"] {

@@ -7,6 +7,7 @@ use rpcnet_cluster::{
     ClusterConfig, ServerBuilderExt, TestCluster, TestClusterBuilder, TestResult,
     balance::{Balancer, Candidates, PickRequest, Worker},
 };
+use simulation_tests::first_seed;
 use tokio::time::{sleep, timeout};
 
 use crate::tokens::{MyTokens, TokensClient, TokensServer, workers};
@@ -140,7 +141,7 @@ fn each_kind_of_failure_prints_the_seed() {
 
 #[test]
 fn enable_cluster_works_in_a_simulation_of_the_user() -> TestResult {
-    let mut sim = turmoil::Builder::new().build();
+    let mut sim = turmoil::Builder::new().rng_seed(first_seed()).build();
     sim.client("host", async {
         let config = ServerConfig::development().with_simulated_network().build()?;
         let server = Server::builder(config).enable_cluster(ClusterConfig::builder().build()?).start().await?;

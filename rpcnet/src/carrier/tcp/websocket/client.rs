@@ -29,6 +29,7 @@ use crate::{
         tls::Versions,
     },
     config::Proxy,
+    sys::random::random,
     target::TargetRoute,
 };
 
@@ -55,7 +56,7 @@ pub(in crate::carrier::tcp) async fn connect(
         socket = tls::connect(socket, HTTP, versions, server_name, config, peer).await?;
     }
 
-    let key = BASE64_STANDARD.encode(rand::random::<[u8; KEY_BYTES]>());
+    let key = BASE64_STANDARD.encode(random::<[u8; KEY_BYTES]>());
     let mut request = Request::get(&path.0)
         .header(HOST, host)
         .header(USER_AGENT, user_agent)

@@ -38,8 +38,8 @@ pub(super) struct Line {
     /// Any of the calls.
     sample: Waiter,
     calls: Mutex<Order<Recipient>>,
-    /// The suppliers, by the addresses of their connections in memory.
-    subscriptions: Mutex<BTreeMap<usize, Subscription>>,
+    /// The suppliers, by the numbers of their connections.
+    subscriptions: Mutex<BTreeMap<u64, Subscription>>,
 }
 
 type Recipient = oneshot::Sender<(Arc<Connection>, Permit)>;
@@ -90,7 +90,7 @@ impl Line {
             let connection = Arc::clone(&supplier.connection);
             let method_id = self.sample.method_id;
             let supply = Arc::new(Supply { line: Arc::downgrade(self), method_id, supplier });
-            let id = Arc::as_ptr(&connection).addr();
+            let id = connection.number;
             let mut task = tasks.remove(&id).unwrap_or_default();
             if let Some(pool) = connection.pool_of(method_id) {
                 pool.supply(Arc::downgrade(&supply));
@@ -116,7 +116,7 @@ impl Line {
 
 /// Hands the permits of a connection to a line until it is empty.
 async fn supply_permits(connection: Arc<Connection>, sample: Waiter, line: Weak<Line>) {
-    let id = Arc::as_ptr(&connection).addr();
+    let id = connection.number;
     let current_supply = || Some(Arc::clone(&line.upgrade()?.subscriptions.lock().get(&id)?.supply));
     while let Some(permit) = connection.complete(Permit::default(), &sample).await
         && let Some(supply) = current_supply().filter(|supply| supply.is_usable())
