@@ -152,8 +152,8 @@ impl ClusterMembership {
     /// Waits until a seed has answered, and then returns `true`. Returns `false` if the seed is this node.
     async fn reach(&self, seed: &Seed) -> bool {
         let found = loop {
-            let found = self.seed_resolver.resolve(slice::from_ref(seed), true).await;
-            if !found.gossip.is_empty() {
+            let found = self.seed_resolver.resolve(slice::from_ref(seed)).await;
+            if !found.gossip.is_empty() || !found.rpc.is_empty() {
                 break found;
             }
             sleep(CONTACT_AGAIN_MAX).await;
@@ -163,8 +163,9 @@ impl ClusterMembership {
         }
         // Until this node has joined a cluster, its driver contacts the seeds.
         self.joined().await;
-        let mut addrs = found.gossip;
-        let mut learned = self.seed_resolver.ask(found.rpc);
+        // The program may have passed the gossip port instead of the RPC port.
+        let mut addrs = &found.gossip | &found.rpc;
+        let mut asked = self.seed_resolver.ask(found.rpc);
         let mut pending = None;
         let mut pause = CONTACT_AGAIN_MIN;
         loop {
@@ -177,7 +178,7 @@ impl ClusterMembership {
                 }
             }
             tokio::select! {
-                Some(addr) = learned.next() => { addrs.insert(addr); }
+                Some((server, answer)) = asked.next() => addrs.extend(answer.gossip_addr(server)),
                 () = sleep(pause) => pause = (pause * 2).min(CONTACT_AGAIN_MAX),
             }
         }

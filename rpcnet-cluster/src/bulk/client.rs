@@ -4,10 +4,10 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use rpcnet::{Client, ClientConfig, RpcError};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::{
-    BULK_METHOD,
+    BULK_METHOD, BUSY, NOT_STARTED,
     seal::{self, Kind, TICKET_BYTES},
 };
 use crate::{Keyring, config::ClusterSettings, datagram::is_loopback, node_state::NodeState};
@@ -35,6 +35,13 @@ pub(crate) enum BulkError {
     NotLoopback(SocketAddr),
 }
 
+impl BulkError {
+    /// Returns whether the server has refused the request only because it is starting or busy.
+    fn is_temporary_refusal(&self) -> bool {
+        matches!(self, Self::Rpc(error) if [NOT_STARTED, BUSY].iter().any(|text| error.body() == text))
+    }
+}
+
 impl BulkClient {
     /// Creates a client. Returns `None` if the node has a cluster key but no client configuration.
     pub(crate) fn new(settings: &ClusterSettings, shared: Arc<NodeState>) -> Option<Self> {
@@ -51,10 +58,15 @@ impl BulkClient {
         config.map(|config| Self { config, shared })
     }
 
-    /// Returns the gossip address of the node whose server listens on `addr`.
+    /// Returns the gossip address of the node whose server listens on `addr`. Waits while that server is starting or
+    /// busy, so the caller needs a timeout.
     pub(crate) async fn gossip_addr(&self, addr: SocketAddr) -> Result<SocketAddr, BulkError> {
-        let (_, welcome) = self.greet(addr).await?;
-        Ok(welcome.gossip_addr)
+        loop {
+            match self.greet(addr).await {
+                Err(error) if error.is_temporary_refusal() => sleep(ASK_AGAIN_AFTER).await,
+                greeted => return greeted.map(|(_, welcome)| welcome.gossip_addr),
+            }
+        }
     }
 
     /// Sends a request of the membership protocol to the node whose server listens on `addr`, and returns the response.
@@ -108,6 +120,7 @@ impl Welcome {
 
 /// The timeout for connecting. Short, so that an unreachable server does not delay joining.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+const ASK_AGAIN_AFTER: Duration = Duration::from_millis(250);
 /// The timeout for each of the two calls in an exchange.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -10,10 +10,14 @@ mod client;
 mod seal;
 mod service;
 
-pub(crate) use client::BulkClient;
+pub(crate) use client::{BulkClient, BulkError};
 pub use service::{MembershipSyncService, ServerBuilderExt};
 
 /// The name of the method on the wire.
 const BULK_METHOD: &str = "rpcnet.cluster.bulk";
 /// The size limit for requests. Responses are limited by the server's `message_bytes_max`.
 const REQUEST_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+// Clients recognize these two refusals by their text, which all releases send.
+const NOT_STARTED: &str = "the server's cluster node has not started yet";
+const BUSY: &str = "too many concurrent requests";

@@ -17,7 +17,7 @@ use tokio::{
 };
 
 use super::{
-    BULK_METHOD, REQUEST_BYTES_MAX,
+    BULK_METHOD, BUSY, NOT_STARTED, REQUEST_BYTES_MAX,
     client::Welcome,
     seal::{self, Kind, SealError, Tickets},
 };
@@ -160,11 +160,11 @@ impl MembershipSyncService {
     pub(crate) async fn answer(self, message: Bytes) -> Result<Vec<u8>, RpcError> {
         let peer = Context::current().and_then(|context| context.peer_addr());
         let Some(node) = self.inner.node.get() else {
-            return Err(RpcError::application("the server's cluster node has not started yet"));
+            return Err(RpcError::application(NOT_STARTED));
         };
         // Excess requests are rejected instead of queued, since the client can ask another node.
         let Ok(_permit) = self.inner.permits.try_acquire() else {
-            return Err(RpcError::application("too many concurrent requests"));
+            return Err(RpcError::application(BUSY));
         };
         let keyring = node.shared.desired().keyring;
         let is_far = peer.is_some_and(|peer| !is_loopback(peer));

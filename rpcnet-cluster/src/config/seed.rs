@@ -8,9 +8,10 @@ use super::ConfigError;
 
 /// A member through which a node joins the cluster: a host name or IP address, and a port.
 ///
-/// In `host:port`, the port is that of the member's RPC server. The node asks that server for the gossip address, and
-/// also tries the next port, which is the default for gossip. In `gossip://host:port`, the port is the gossip port. A
-/// gossip port without `gossip://` works too, but the node tries it only after some seconds.
+/// In `host:port`, the port is that of the member's RPC server. The node asks that server for the gossip address. If it
+/// has [no client](crate::ClusterConfigBuilder::with_membership_sync_client), or the server has never answered, it
+/// uses the next port, which is the default for gossip. In `gossip://host:port`, the port is the gossip port. A gossip
+/// port without `gossip://` works too, but the node tries it only after some seconds.
 ///
 /// Host names are resolved whenever the seed is used, and all their addresses are tried.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -3,14 +3,21 @@
 use std::{collections::BTreeSet, io, net::SocketAddr, sync::Arc, time::Duration};
 
 use futures::{
-    FutureExt, Stream, StreamExt,
-    future::{BoxFuture, join_all, ready},
+    FutureExt, Stream,
+    future::{BoxFuture, join_all},
     stream::FuturesUnordered,
 };
 use rpcnet::__internal::timing::LogLimit;
 use tokio::time::timeout;
 
-use crate::{Seed, bulk::BulkClient, config::SeedKind, environment, node_state::NodeState};
+use crate::{
+    Seed,
+    bulk::{BulkClient, BulkError},
+    config::SeedKind,
+    environment,
+    membership::MAX_SEEDS,
+    node_state::NodeState,
+};
 
 /// Finds the gossip addresses of seeds.
 pub(crate) struct SeedResolver {
@@ -24,7 +31,7 @@ type LookUp = Box<dyn Fn(Seed) -> BoxFuture<'static, Vec<SocketAddr>> + Send + S
 
 /// The addresses of some seeds.
 pub(crate) struct SeedAddresses {
-    /// Configured gossip addresses, and those guessed from the ports of RPC servers.
+    /// The addresses of the seeds that name a gossip port.
     pub(crate) gossip: BTreeSet<SocketAddr>,
     /// The addresses of RPC servers, which can be [asked](SeedResolver::ask) for the gossip addresses of their nodes.
     pub(crate) rpc: BTreeSet<SocketAddr>,
@@ -32,31 +39,39 @@ pub(crate) struct SeedAddresses {
     pub(crate) are_self: bool,
 }
 
+/// The result of asking a seed's RPC server for the gossip address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Answer {
+    Address(SocketAddr),
+    /// This node has no client for the server, or has not reached it. The seed may gossip nevertheless.
+    Unavailable,
+}
+
+impl Answer {
+    /// Returns the gossip address of the seed whose server is at `rpc`. Without an answer, that is the default one.
+    pub(crate) fn gossip_addr(self, rpc: SocketAddr) -> Option<SocketAddr> {
+        match self {
+            Self::Address(addr) => Some(addr),
+            Self::Unavailable => rpc.port().checked_add(1).map(|port| SocketAddr::new(rpc.ip(), port)),
+        }
+    }
+}
+
 impl SeedResolver {
     pub(super) fn new(shared: Arc<NodeState>, bulk_client: Option<Arc<BulkClient>>) -> Self {
         Self { shared, bulk_client, look_up: Box::new(|seed| look_up(seed).boxed()) }
     }
 
-    /// Resolves the names of seeds. Set `is_retry` if the addresses that an earlier call returned did not respond.
-    pub(crate) async fn resolve(&self, seeds: &[Seed], is_retry: bool) -> SeedAddresses {
+    /// Resolves the names of seeds.
+    pub(crate) async fn resolve(&self, seeds: &[Seed]) -> SeedAddresses {
         let found = join_all(seeds.iter().cloned().map(&self.look_up)).await;
         let are_self = found.iter().all(|addrs| !addrs.is_empty() && addrs.iter().all(|addr| self.is_self(*addr)));
         let mut gossip = BTreeSet::new();
         let mut rpc = BTreeSet::new();
         for (seed, addrs) in seeds.iter().zip(found) {
-            for addr in addrs {
-                match seed.kind() {
-                    SeedKind::Gossip => drop(gossip.insert(addr)),
-                    SeedKind::Rpc => {
-                        // By default, the gossip port is the RPC port plus one.
-                        gossip.extend(addr.port().checked_add(1).map(|port| SocketAddr::new(addr.ip(), port)));
-                        if is_retry {
-                            // The program may have passed the gossip port instead of the RPC port.
-                            gossip.insert(addr);
-                        }
-                        rpc.insert(addr);
-                    }
-                }
+            match seed.kind() {
+                SeedKind::Gossip => gossip.extend(addrs),
+                SeedKind::Rpc => rpc.extend(addrs),
             }
         }
         SeedAddresses { gossip, rpc, are_self }
@@ -69,22 +84,31 @@ impl SeedResolver {
         [local.rpc_address, local.gossip_address].iter().any(|own| is_same(*own, addr))
     }
 
-    /// Asks RPC servers for the gossip addresses of their nodes, and returns each address as it arrives.
-    pub(crate) fn ask(&self, rpc: BTreeSet<SocketAddr>) -> impl Stream<Item = SocketAddr> + Unpin {
-        let asked = rpc.into_iter().take(ASKED_AT_ONCE_MAX).filter_map(|addr| {
-            let bulk_client = Arc::clone(self.bulk_client.as_ref()?);
-            Some(async move {
-                match timeout(ASK_TIMEOUT, bulk_client.gossip_addr(addr)).await {
-                    Ok(Ok(gossip)) => Some(gossip),
-                    Ok(Err(error)) => {
-                        tracing::debug!(%addr, %error, "cannot get the gossip address of a seed");
-                        None
-                    }
-                    Err(_) => None,
-                }
-            })
-        });
-        asked.collect::<FuturesUnordered<_>>().filter_map(ready)
+    /// Asks RPC servers for the gossip addresses of their nodes. Returns each server with its answer, as that arrives.
+    pub(crate) fn ask(&self, rpc: BTreeSet<SocketAddr>) -> impl Stream<Item = (SocketAddr, Answer)> + Unpin {
+        let asked = rpc.into_iter().take(MAX_SEEDS).map(move |addr| async move { (addr, self.ask_one(addr).await) });
+        asked.collect::<FuturesUnordered<_>>()
+    }
+
+    async fn ask_one(&self, addr: SocketAddr) -> Answer {
+        if let Some(gossip) = self.gossip_addr_of_member(addr) {
+            return Answer::Address(gossip);
+        }
+        let Some(bulk_client) = &self.bulk_client else { return Answer::Unavailable };
+        match timeout(ASK_TIMEOUT, bulk_client.gossip_addr(addr)).await.unwrap_or(Err(BulkError::Unreachable)) {
+            Ok(gossip) => Answer::Address(gossip),
+            Err(error) => {
+                tracing::debug!(%addr, %error, "cannot get the gossip address of a seed");
+                Answer::Unavailable
+            }
+        }
+    }
+
+    /// Returns the gossip address of the member that uses `addr` for calls or for gossip.
+    fn gossip_addr_of_member(&self, addr: SocketAddr) -> Option<SocketAddr> {
+        let view = self.shared.view();
+        let member = view.members().find(|member| [member.rpc_address, member.gossip_address].contains(&addr))?;
+        Some(member.gossip_address)
     }
 }
 
@@ -112,7 +136,6 @@ async fn look_up(seed: Seed) -> Vec<SocketAddr> {
 
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(5);
 const ASK_TIMEOUT: Duration = Duration::from_secs(3);
-const ASKED_AT_ONCE_MAX: usize = 8;
 
 #[cfg(test)]
 mod tests {

@@ -1,16 +1,19 @@
 //! The task that resolves seeds and passes their addresses to the driver.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
-use futures::StreamExt;
+use futures::{FutureExt, StreamExt};
 use tokio::{sync::mpsc, time::sleep};
 
-use super::{Command, SeedResolver, seed_resolver::SeedAddresses};
+use super::{
+    Command, SeedResolver,
+    seed_resolver::{Answer, SeedAddresses},
+};
 use crate::{Seed, node_state::NodeState};
 
 /// Resolves the seeds at the start, whenever this node knows no other live node, and every minute.
@@ -21,6 +24,8 @@ pub(super) struct SeedsTask {
     commands: mpsc::WeakSender<Command>,
     shared: Arc<NodeState>,
     resolver: Arc<SeedResolver>,
+    /// The latest answer of each RPC server among the seeds.
+    answers: BTreeMap<SocketAddr, Answer>,
     /// The number of consecutive lookups that have found only this node.
     lookups_alone: u32,
 }
@@ -33,7 +38,7 @@ impl SeedsTask {
         shared: Arc<NodeState>,
         resolver: Arc<SeedResolver>,
     ) -> Self {
-        Self { seeds, added, commands, shared, resolver, lookups_alone: 0 }
+        Self { seeds, added, commands, shared, resolver, answers: BTreeMap::new(), lookups_alone: 0 }
     }
 
     pub(super) async fn run(mut self) {
@@ -75,24 +80,53 @@ impl SeedsTask {
 
     /// Resolves the seeds and passes their gossip addresses to the driver. Returns `false` if the driver has ended.
     async fn resolve_all(&mut self, is_retry: bool) -> bool {
-        let SeedAddresses { mut gossip, rpc, are_self } = self.resolver.resolve(&self.seeds, is_retry).await;
+        let SeedAddresses { gossip, rpc, are_self } = self.resolver.resolve(&self.seeds).await;
         self.lookups_alone = if are_self { self.lookups_alone + 1 } else { 0 };
         if self.lookups_alone >= FOUNDER_LOOKUPS {
             self.shared.is_founder.store(true, Ordering::Relaxed);
         }
-        if !self.send_addresses(&gossip).await {
-            return false;
+        if are_self {
+            return self.send_addresses(&gossip).await;
         }
-        if are_self || !self.is_isolated() {
-            return true;
-        }
-        let mut learned = self.resolver.ask(rpc);
-        while let Some(addr) = learned.next().await {
-            if gossip.insert(addr) && !self.send_addresses(&gossip).await {
+        self.answers.retain(|server, _| rpc.contains(server));
+        let resolver = Arc::clone(&self.resolver);
+        let mut asked = resolver.ask(rpc).ready_chunks(SEEDS_MAX);
+        // Known addresses do not wait for a server's answer.
+        let mut arrived = asked.next().now_or_never().flatten().unwrap_or_default();
+        let mut sent = None;
+        loop {
+            self.record(arrived);
+            let addrs = &gossip | &self.addresses_of_servers(is_retry);
+            if sent.as_ref() != Some(&addrs) && !self.send_addresses(&addrs).await {
                 return false;
             }
+            sent = Some(addrs);
+            let Some(next) = asked.next().await else { return true };
+            arrived = next;
         }
-        true
+    }
+
+    /// Stores answers. A server that is down keeps the address that it has told.
+    fn record(&mut self, answers: Vec<(SocketAddr, Answer)>) {
+        for (server, answer) in answers {
+            let known = self.answers.entry(server).or_insert(answer);
+            if answer != Answer::Unavailable {
+                *known = answer;
+            }
+        }
+    }
+
+    /// Returns the gossip addresses of the seeds that name an RPC port.
+    fn addresses_of_servers(&self, is_retry: bool) -> BTreeSet<SocketAddr> {
+        let mut addrs = BTreeSet::new();
+        for (&server, &answer) in &self.answers {
+            addrs.extend(answer.gossip_addr(server));
+            if is_retry && answer == Answer::Unavailable {
+                // The program may have passed the gossip port instead of the RPC port.
+                addrs.insert(server);
+            }
+        }
+        addrs
     }
 
     async fn send_addresses(&self, gossip: &BTreeSet<SocketAddr>) -> bool {
@@ -124,7 +158,6 @@ const ADDRESSES_MAX: usize = 256;
 
 #[cfg(test)]
 mod tests {
-    use futures::FutureExt;
     use tokio::{
         sync::{broadcast, watch},
         time::Instant,

@@ -5,7 +5,7 @@ use std::{cell::RefCell, fmt, net::SocketAddr, rc::Rc, time::Duration};
 use rpcnet::{ClientConfigBuilder, Server, ServerConfigBuilder};
 use tokio::sync::{oneshot, watch};
 
-use super::{TestResult, certificates::Certificates, faults::Fault};
+use super::{TestResult, builder::TEST, certificates::Certificates, faults::Fault};
 use crate::{ClusterConfig, ClusterConfigBuilder, ClusterKey};
 
 /// The state that all hosts share.
@@ -74,9 +74,13 @@ impl TestNode {
     }
 
     pub(super) fn member_config(&self) -> ClusterConfigBuilder {
-        let seeds = self.world.names.iter().map(|name| self.addr_of(name).to_string());
+        let seeds = self.world.names.iter().map(|name| match name.as_str() {
+            // The test's member has no server to ask.
+            TEST => format!("gossip://{}:{GOSSIP_PORT}", self.addr_of(TEST).ip()),
+            node => self.addr_of(node).to_string(),
+        });
         let config = ClusterConfig::builder().with_node_id(self.name()).with_key(self.world.key.clone());
-        let config = config.with_gossip_port(PORT + 1).with_seeds(seeds);
+        let config = config.with_gossip_port(GOSSIP_PORT).with_seeds(seeds);
         self.client_config().build().into_iter().fold(config, ClusterConfigBuilder::with_membership_sync_client)
     }
 
@@ -96,3 +100,4 @@ impl fmt::Debug for TestNode {
 }
 
 const PORT: u16 = 7443;
+const GOSSIP_PORT: u16 = PORT + 1;
