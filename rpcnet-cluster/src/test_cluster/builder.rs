@@ -1,8 +1,16 @@
 //! Builds and runs the simulation of a [`TestCluster`].
 
-use std::{env, error::Error, fmt, rc::Rc, time::Duration};
+use std::{
+    any::Any,
+    env,
+    error::Error,
+    fmt,
+    panic::{self, AssertUnwindSafe},
+    rc::Rc,
+    time::Duration,
+};
 
-use futures::future::LocalBoxFuture;
+use futures::{FutureExt, future::LocalBoxFuture};
 use rpcnet::{
     __internal::random::{SeededThread, random},
     Server, ServerBuilder,
@@ -110,7 +118,9 @@ impl TestClusterBuilder {
             Some(text.trim().parse().unwrap_or_else(|_| panic!("{SEED_VARIABLE} must be a number, not {text:?}")))
         };
         let seed = self.seed.or_else(given).unwrap_or_else(random);
-        if let Err(error) = self.simulate(seed, test) {
+        // With `tokio_unstable`, the panic of a spawned task continues on this thread.
+        let result = panic::catch_unwind(AssertUnwindSafe(|| self.simulate(seed, test)));
+        if let Err(error) = result.unwrap_or_else(panic_as_error) {
             let flag = if cfg!(tokio_unstable) {
                 ""
             } else {
@@ -148,12 +158,12 @@ impl TestClusterBuilder {
             sim.host(world.names[index].as_str(), move || {
                 let name = shared.names[index].clone();
                 let run = program(TestNode { world: Rc::clone(&shared), index });
-                async move { run.await.map_err(|error| format!("{name}: {error}").into()) }
+                async move { catch_panic(run).await.map_err(|error| format!("{name}: {error}").into()) }
             });
         }
         let own = TestNode { world: Rc::clone(&world), index: links.len() - 1 };
         let workers = self.workers;
-        sim.client(TEST, async move { test(join(own, workers).await?).await });
+        sim.client(TEST, catch_panic(async move { test(join(own, workers).await?).await }));
         while !sim.step()? {
             if sim.elapsed() > self.time_limit {
                 return Err(format!("it has not ended after {:?} of virtual time", self.time_limit).into());
@@ -162,6 +172,16 @@ impl TestClusterBuilder {
         }
         Ok(())
     }
+}
+
+/// Keeps the message of a host's panic, which tokio discards with `tokio_unstable`.
+async fn catch_panic(host: impl Future<Output = TestResult>) -> TestResult {
+    AssertUnwindSafe(host).catch_unwind().await.unwrap_or_else(panic_as_error)
+}
+
+fn panic_as_error(panic: Box<dyn Any + Send>) -> TestResult {
+    let message = panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref::<&str>().copied());
+    Err(format!("panicked with message {:?}", message.unwrap_or_default()).into())
 }
 
 /// Starts the test's member, and waits until it is connected to the workers.

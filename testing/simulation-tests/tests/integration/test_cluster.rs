@@ -130,6 +130,10 @@ fn each_kind_of_failure_prints_the_seed() {
         |cluster| cluster.with_node("a", async |_| Err("broken".into())).run(async |_| std::future::pending().await),
         "a: broken",
     );
+    check(
+        |cluster| cluster.run(async |_| tokio::spawn(async { panic!("in a task") }).await.map_err(Into::into)),
+        "panicked",
+    );
     let unknown_name = |cluster: TestClusterBuilder| {
         cluster.run(async |cluster| {
             cluster.kill("nobody").await;
