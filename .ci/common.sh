@@ -9,6 +9,9 @@ source .ci/cache.sh
 tools=${TOOLS:-$cache/tools}
 export PATH=$PATH:$tools/usr/bin:$tools/usr/sbin:$tools/conda/bin
 
+# The variable replaces the flags of .cargo/config.toml, without which a seed does not repeat a simulation.
+if [[ -v RUSTFLAGS && $RUSTFLAGS != *tokio_unstable* ]]; then RUSTFLAGS+=" --cfg tokio_unstable"; fi
+
 scratch=$(mktemp -d)
 declare -A started=()
 clean_up() {
