@@ -61,37 +61,42 @@ impl BulkClient {
     /// Returns the gossip address of the node whose server listens on `addr`. Waits while that server is starting or
     /// busy, so the caller needs a timeout.
     pub(crate) async fn gossip_addr(&self, addr: SocketAddr) -> Result<SocketAddr, BulkError> {
+        let client = self.connect(addr).await?;
         loop {
-            match self.greet(addr).await {
+            match self.greet(&client).await {
                 Err(error) if error.is_temporary_refusal() => sleep(ASK_AGAIN_AFTER).await,
-                greeted => return greeted.map(|(_, welcome)| welcome.gossip_addr),
+                greeted => return greeted.map(|welcome| welcome.gossip_addr),
             }
         }
     }
 
     /// Sends a request of the membership protocol to the node whose server listens on `addr`, and returns the response.
     pub(crate) async fn exchange(&self, addr: SocketAddr, request: &[u8]) -> Result<Vec<u8>, BulkError> {
-        let (client, welcome) = self.greet(addr).await?;
+        let client = self.connect(addr).await?;
+        let welcome = self.greet(&client).await?;
         let keyring = self.keyring();
         let (message, salt) = seal::seal(keyring.as_ref(), Kind::Request, &welcome.ticket, request)?;
         let answer = client.call_with_timeout(BULK_METHOD, message, CALL_TIMEOUT).await?;
         Ok(seal::open(keyring.as_ref(), Kind::Answer, salt.as_bytes(), &answer)?.body)
     }
 
-    async fn greet(&self, addr: SocketAddr) -> Result<(Client, Welcome), BulkError> {
+    async fn connect(&self, addr: SocketAddr) -> Result<Client, BulkError> {
         if addr.port() == 0 {
             return Err(BulkError::NoServer);
         }
-        let keyring = self.keyring();
-        if keyring.is_none() && !is_loopback(addr) {
+        if self.keyring().is_none() && !is_loopback(addr) {
             return Err(BulkError::NotLoopback(addr));
         }
         let connected = timeout(CONNECT_TIMEOUT, Client::connect(addr, self.config.clone())).await;
-        let client = connected.map_err(|_| BulkError::Unreachable)??;
+        Ok(connected.map_err(|_| BulkError::Unreachable)??)
+    }
+
+    async fn greet(&self, client: &Client) -> Result<Welcome, BulkError> {
+        let keyring = self.keyring();
         let (message, salt) = seal::seal(keyring.as_ref(), Kind::Hello, &[], &[])?;
         let answer = client.call_with_timeout(BULK_METHOD, Bytes::from(message), CALL_TIMEOUT).await?;
         let welcome = seal::open(keyring.as_ref(), Kind::Welcome, salt.as_bytes(), &answer)?;
-        Ok((client, Welcome::decode(&welcome.body).ok_or(BulkError::Malformed)?))
+        Welcome::decode(&welcome.body).ok_or(BulkError::Malformed)
     }
 
     fn keyring(&self) -> Option<Keyring> {

@@ -1,12 +1,19 @@
 //! Finds the gossip addresses of seeds.
 
-use std::{collections::BTreeSet, io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    net::SocketAddr,
+    sync::Arc,
+    time::Duration,
+};
 
 use futures::{
     FutureExt, Stream,
     future::{BoxFuture, join_all},
     stream::FuturesUnordered,
 };
+use parking_lot::Mutex;
 use rpcnet::__internal::timing::LogLimit;
 use tokio::time::timeout;
 
@@ -23,6 +30,8 @@ use crate::{
 pub(crate) struct SeedResolver {
     shared: Arc<NodeState>,
     bulk_client: Option<Arc<BulkClient>>,
+    /// The gossip address that each RPC server has told last. It also holds while the server is down.
+    told: Mutex<BTreeMap<SocketAddr, SocketAddr>>,
     pub(super) look_up: LookUp,
 }
 
@@ -43,7 +52,7 @@ pub(crate) struct SeedAddresses {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Answer {
     Address(SocketAddr),
-    /// This node has no client for the server, or has not reached it. The seed may gossip nevertheless.
+    /// This node has no client for the server, or has never reached it. The seed may gossip nevertheless.
     Unavailable,
 }
 
@@ -59,7 +68,7 @@ impl Answer {
 
 impl SeedResolver {
     pub(super) fn new(shared: Arc<NodeState>, bulk_client: Option<Arc<BulkClient>>) -> Self {
-        Self { shared, bulk_client, look_up: Box::new(|seed| look_up(seed).boxed()) }
+        Self { shared, bulk_client, told: Mutex::default(), look_up: Box::new(|seed| look_up(seed).boxed()) }
     }
 
     /// Resolves the names of seeds.
@@ -91,24 +100,43 @@ impl SeedResolver {
     }
 
     async fn ask_one(&self, addr: SocketAddr) -> Answer {
-        if let Some(gossip) = self.gossip_addr_of_member(addr) {
+        let earlier = self.told.lock().get(&addr).copied().map_or(Answer::Unavailable, Answer::Address);
+        if let Some(gossip) = self.gossip_addr_of_member(addr, earlier) {
             return Answer::Address(gossip);
         }
         let Some(bulk_client) = &self.bulk_client else { return Answer::Unavailable };
         match timeout(ASK_TIMEOUT, bulk_client.gossip_addr(addr)).await.unwrap_or(Err(BulkError::Unreachable)) {
-            Ok(gossip) => Answer::Address(gossip),
+            Ok(gossip) => {
+                self.remember(addr, gossip);
+                Answer::Address(gossip)
+            }
             Err(error) => {
                 tracing::debug!(%addr, %error, "cannot get the gossip address of a seed");
-                Answer::Unavailable
+                earlier
             }
         }
     }
 
-    /// Returns the gossip address of the member that uses `addr` for calls or for gossip.
-    fn gossip_addr_of_member(&self, addr: SocketAddr) -> Option<SocketAddr> {
+    fn remember(&self, server: SocketAddr, gossip: SocketAddr) {
+        let mut told = self.told.lock();
+        if told.len() >= TOLD_MAX {
+            told.pop_first();
+        }
+        told.insert(server, gossip);
+    }
+
+    /// Returns the gossip address of the seed at `addr`, if it is a member. Any member can claim an RPC address, so the
+    /// claim counts only together with the expected gossip address.
+    fn gossip_addr_of_member(&self, addr: SocketAddr, earlier: Answer) -> Option<SocketAddr> {
         let view = self.shared.view();
-        let member = view.members().find(|member| [member.rpc_address, member.gossip_address].contains(&addr))?;
-        Some(member.gossip_address)
+        if view.local().rpc_address == addr {
+            return Some(view.local().gossip_address);
+        }
+        let expected = earlier.gossip_addr(addr);
+        let seed = view.members().find(|member| {
+            member.gossip_address == addr || member.rpc_address == addr && Some(member.gossip_address) == expected
+        })?;
+        Some(seed.gossip_address)
     }
 }
 
@@ -135,6 +163,8 @@ async fn look_up(seed: Seed) -> Vec<SocketAddr> {
 }
 
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The number of remembered answers. The addresses behind a name can change without end.
+const TOLD_MAX: usize = 1024;
 const ASK_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[cfg(test)]

@@ -95,7 +95,7 @@ impl SeedsTask {
         let mut arrived = asked.next().now_or_never().flatten().unwrap_or_default();
         let mut sent = None;
         loop {
-            self.record(arrived);
+            self.answers.extend(arrived);
             let addrs = &gossip | &self.addresses_of_servers(is_retry);
             if sent.as_ref() != Some(&addrs) && !self.send_addresses(&addrs).await {
                 return false;
@@ -103,16 +103,6 @@ impl SeedsTask {
             sent = Some(addrs);
             let Some(next) = asked.next().await else { return true };
             arrived = next;
-        }
-    }
-
-    /// Stores answers. A server that is down keeps the address that it has told.
-    fn record(&mut self, answers: Vec<(SocketAddr, Answer)>) {
-        for (server, answer) in answers {
-            let known = self.answers.entry(server).or_insert(answer);
-            if answer != Answer::Unavailable {
-                *known = answer;
-            }
         }
     }
 

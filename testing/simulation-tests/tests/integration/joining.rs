@@ -71,6 +71,19 @@ fn cluster_merges_with_its_seed_and_not_with_the_stranger() -> turmoil::Result {
 }
 
 #[test]
+fn member_that_claims_the_address_of_a_seed_does_not_replace_it() -> turmoil::Result {
+    simulate(async {
+        let seed = serve(node("seed").with_gossip_port(PORT + 2)).await?;
+        let claiming = start(node("claiming").with_server_addr(SEED).with_gossip_port(PORT + 3)).await?;
+        let member = start(node("member")).await?;
+        member.join([claiming.to_seed()]).await?;
+        member.join([SEED]).await?;
+        assert!(seed.cluster().node_count() > 1);
+        Ok(())
+    })
+}
+
+#[test]
 fn node_waits_for_a_starting_seed_whose_default_port_is_taken() -> turmoil::Result {
     simulate(async {
         let stranger = start(node("stranger").with_gossip_port(PORT + 1)).await?;
