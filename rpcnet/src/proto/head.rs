@@ -162,6 +162,11 @@ pub(crate) fn put_cancel(out: &mut BytesMut, call_id: u32) {
     frame::put_frame(out, FrameKind::Cancel, &call_id.to_le_bytes());
 }
 
+/// Appends an empty void frame, which the server ignores.
+pub(crate) fn put_void(out: &mut BytesMut) {
+    frame::put_frame(out, FrameKind::Void, &[]);
+}
+
 /// Reads the payload of a cancel frame and returns the call id.
 pub(crate) fn read_cancel(mut payload: &[u8]) -> Result<u32, ProtocolError> {
     payload.try_get_u32_le().map_err(|_| ProtocolError::FrameTooShort { kind: FrameKind::Cancel.byte() })

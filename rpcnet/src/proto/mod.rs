@@ -25,7 +25,7 @@ pub(crate) use frame::{FrameKind, HEADER_BYTES, frame_header, put_frame};
 pub(crate) use frame_buffer::FrameBuffer;
 pub(crate) use go_away::GoAway;
 pub(crate) use head::{
-    RequestHead, ResponseHead, put_cancel, put_load, read_cancel, read_lane, read_load, read_started,
+    RequestHead, ResponseHead, put_cancel, put_load, put_void, read_cancel, read_lane, read_load, read_started,
     response_stream_head, started,
 };
 pub(crate) use hello::{Hello, SchemaVersion, VERSION, read_schemas};

@@ -9,6 +9,9 @@
 //! announces the free space in it, but UDP does not. Over loopback, both sockets have buffers of the same size, so this
 //! controller limits the congestion window to that size.
 //!
+//! A full window lets only QUIC's probes pass, whose pauses double during an outage. So that a connection notices the
+//! end of the outage, this controller then permits one packet in each [`GRACE`], which the session uses for its pings.
+//!
 //! Both algorithms are one type, because s2n-quic is compiled once for each type of controller.
 
 use std::net::SocketAddr;
@@ -23,8 +26,12 @@ use s2n_quic_core::{
     },
     time::Timestamp,
 };
+use tokio::time::Instant;
 
-use crate::{CongestionController as Choice, carrier::path::LOCAL_RTT_MAX};
+use crate::{
+    CongestionController as Choice,
+    carrier::{path::LOCAL_RTT_MAX, probing::GRACE},
+};
 
 /// Creates the congestion controller of each path.
 #[derive(Debug)]
@@ -52,6 +59,7 @@ impl Endpoint for Controllers {
             max_datagram_size: path.max_datagram_size,
             window_max: if is_local { self.loopback_window_max } else { u32::MAX },
             is_paced: true,
+            probed_at: None,
             algorithm: match self.choice {
                 Choice::Cubic => Algorithm::Cubic(Cubic::default().new_congestion_controller(path)),
                 Choice::Bbr => Algorithm::Bbr(Box::new(Bbr::default().new_congestion_controller(path))),
@@ -67,6 +75,15 @@ pub(super) struct Controller {
     max_datagram_size: u16,
     window_max: u32,
     is_paced: bool,
+    /// When a packet has last been sent beyond the window, unless an acknowledgement has arrived since.
+    probed_at: Option<Instant>,
+}
+
+impl Controller {
+    #[inline]
+    fn is_window_full(&self) -> bool {
+        self.congestion_window().saturating_sub(self.bytes_in_flight()) < u32::from(self.max_datagram_size)
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -102,7 +119,7 @@ impl CongestionController for Controller {
 
     #[inline]
     fn is_congestion_limited(&self) -> bool {
-        self.congestion_window().saturating_sub(self.bytes_in_flight()) < u32::from(self.max_datagram_size)
+        self.is_window_full() && self.probed_at.is_none_or(|probed_at| probed_at.elapsed() < GRACE)
     }
 
     #[inline]
@@ -119,6 +136,9 @@ impl CongestionController for Controller {
         rtt: &RttEstimator,
         events: &mut P,
     ) -> Self::PacketInfo {
+        if bytes > 0 && self.is_window_full() {
+            self.probed_at = Some(Instant::now());
+        }
         match &mut self.algorithm {
             Algorithm::Cubic(cubic) => cubic.on_packet_sent(time, bytes, app_limited, rtt, events),
             Algorithm::Bbr(bbr) => return Some(bbr.on_packet_sent(time, bytes, app_limited, rtt, events)),
@@ -143,6 +163,7 @@ impl CongestionController for Controller {
         now: Timestamp,
         events: &mut P,
     ) {
+        self.probed_at = None;
         match (&mut self.algorithm, packet) {
             (Algorithm::Cubic(cubic), _) => cubic.on_ack(sent, bytes, (), rtt, random, now, events),
             (Algorithm::Bbr(bbr), Some(packet)) => bbr.on_ack(sent, bytes, packet, rtt, random, now, events),

@@ -276,8 +276,18 @@ impl Shared {
 
     /// Probes the peer. Returns if its silence ends the connection.
     async fn watch_liveness(&self, probing: Probing) -> RpcError {
-        let liveness = Liveness { health: &self.health, probing, ping: || self.carrier.ping() };
+        let liveness = Liveness { health: &self.health, probing, ping: || self.ping() };
         liveness.watch(|| self.lanes.iter().for_each(Lane::wake_callers)).await
+    }
+
+    /// Sends a packet that the peer must answer.
+    fn ping(&self) {
+        self.carrier.ping();
+        // s2n-quic sends no ping while one is unacknowledged, and doubles the pauses between its own probes. So the end
+        // of an outage would stay unnoticed for as long as the outage has lasted. New data is sent at once.
+        if self.health.is_silent() && !self.carrier.path().is_byte_stream {
+            self.lanes.pick().send_void();
+        }
     }
 
     /// Closes the connection. Calls in flight fail with `error`.

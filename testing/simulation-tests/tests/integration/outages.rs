@@ -1,11 +1,12 @@
 //! Calls of a plain client during and after an outage.
 
-use std::{error::Error, rc::Rc, time::Duration};
+use std::{error::Error, future::pending, rc::Rc, time::Duration};
 
-use rpcnet::{AnyChannel, prelude::*};
-use rpcnet_cluster::{ClusterClient, StaticWorkers, TestNode};
+use rpcnet::{AnyChannel, RpcError, prelude::*};
+use rpcnet_cluster::{ClusterClient, StaticWorkers, TestCluster, TestClusterBuilder, TestNode};
 use tokio::{
     sync::Barrier,
+    task::JoinHandle,
     time::{Instant, sleep},
 };
 
@@ -129,4 +130,72 @@ fn call_fails_after_one_attempt_while_the_server_is_down() {
         assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
         Ok(())
     });
+}
+
+#[rpcnet::service]
+trait Polls {
+    /// Never responds.
+    async fn poll(&self, _padding: Vec<u8>) {
+        pending().await
+    }
+}
+
+impl Polls for () {}
+
+fn server_of_polls() -> TestClusterBuilder {
+    TestCluster::builder().with_node("a", async |node| {
+        let server = Server::builder(node.server_config().build()?).service(PollsServer::new(()));
+        node.serve(&server.start().await?).await
+    })
+}
+
+/// Starts a call at the server `a`, which runs until its connection ends.
+async fn start_poll(node: &TestNode) -> Result<(PollsClient, JoinHandle<Result<(), RpcError>>), Box<dyn Error>> {
+    let client = PollsClient::connect(node.addr_of("a"), node.client_config().build()?).await?;
+    let client = client.with_timeout(Duration::from_secs(600));
+    let poll = tokio::spawn(client.poll(Vec::new()));
+    sleep(Duration::from_millis(100)).await;
+    Ok((client, poll))
+}
+
+/// The sizes of a request that is sent during an outage. The second one fills the congestion window.
+const REQUEST_BYTES: [usize; 2] = [0, 60_000];
+
+#[test]
+fn call_that_a_reboot_has_lost_fails_soon_after_the_restart() {
+    for outage in [2_100, 4_500, 9_000, 17_000].map(Duration::from_millis) {
+        for bytes in REQUEST_BYTES {
+            server_of_polls().run(async move |cluster| {
+                let (client, poll) = start_poll(cluster.node()).await?;
+                cluster.kill("a").await;
+                tokio::spawn(client.poll(vec![0; bytes]));
+                sleep(outage).await;
+                cluster.restart("a").await;
+                let restarted = Instant::now();
+                let error = poll.await?.expect_err("the call is lost");
+                assert!(error.to_string().contains("stateless reset"), "{error}");
+                let waited = restarted.elapsed();
+                assert!(waited < Duration::from_millis(700), "{waited:?} after {outage:?}, with {bytes} bytes");
+                Ok(())
+            });
+        }
+    }
+}
+
+#[test]
+fn call_survives_each_outage_that_ends_before_the_silence_timeout() {
+    for outage in [17, 23, 29].map(Duration::from_secs) {
+        for bytes in REQUEST_BYTES {
+            server_of_polls().run(async move |cluster| {
+                let (client, poll) = start_poll(cluster.node()).await?;
+                cluster.partition(&["a"]).await;
+                tokio::spawn(client.poll(vec![0; bytes]));
+                sleep(outage).await;
+                cluster.heal().await;
+                sleep(Duration::from_secs(15)).await;
+                assert!(!poll.is_finished(), "{:?} after {outage:?}, with {bytes} bytes", poll.await?);
+                Ok(())
+            });
+        }
+    }
 }

@@ -9,6 +9,7 @@ use s2n_quic_core::{
     recovery::bandwidth::{Bandwidth, RateSample},
     time::{Clock, NoopClock},
 };
+use tokio::time::advance;
 
 use super::*;
 
@@ -87,4 +88,24 @@ fn data_in_flight_over_loopback_fits_into_the_receive_buffer() {
     assert_eq!(sent_at_once(LOOPBACK, BUFFER_BYTES), 64_000);
     assert_eq!(sent_at_once("[::ffff:127.0.0.1]:1", BUFFER_BYTES), 64_000);
     assert_eq!(sent_at_once(LOOPBACK, 0), 32_000, "the least that keeps a connection going");
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_window_permits_rare_packets_only_after_an_unanswered_probe() {
+    let mut controller = controller(NETWORK);
+    let rtt = RttEstimator::new(SHORT);
+    let now = NoopClock.get_time();
+    let send = |controller: &mut Controller| controller.on_packet_sent(now, 1200, Some(false), &rtt, &mut Silent);
+    while !controller.is_congestion_limited() {
+        send(&mut controller);
+    }
+    advance(10 * GRACE).await;
+    assert!(controller.is_congestion_limited());
+    for _ in 0..3 {
+        send(&mut controller);
+        advance(GRACE / 2).await;
+        assert!(controller.is_congestion_limited());
+        advance(GRACE / 2).await;
+        assert!(!controller.is_congestion_limited());
+    }
 }

@@ -49,6 +49,7 @@
 //! | A connection accepts at most five addresses of a client | `on_address_change` in `workarounds/paths.rs` | `MAX_ALLOWED_PATHS`, `handle_connection_migration` in `transport/path/manager.rs` |
 //! | The endpoint spins while one path is blocked and another is free | `on_attempt` in `workarounds/paths.rs`, `session/serving/watch.rs` | `transmission_constraint` in `transport/path/manager.rs`; `interests`, `on_transmit` in `transport/connection/connection_impl.rs` |
 //! | The remote address changes before it is validated | `Record::addr` in `events.rs` | `on_processed_packet` in `transport/path/manager.rs`; `remote_address` in `transport/connection/connection_impl.rs` |
+//! | No ping is sent while one is unacknowledged | `ping` in `session/calling/tasks.rs`, `probed_at` in `congestion.rs` | `send` in `transport/sync/flag.rs` |
 //! | A client's port may not change across 1024 | `workarounds/system_ports.rs` | `behaviour::port_may_not_change_across_1024` |
 //! | That rule cannot be replaced | `workarounds/system_ports.rs` | `path_migration` in `quic/provider.rs` |
 //! | IPv6 addresses have no zone | `interface` in `udp/socket.rs` | `behaviour::addresses_lose_their_zone` |

@@ -22,7 +22,7 @@ use super::permits::{CallPermit, CallPermits};
 use crate::{
     ErrorKind, Executed, RpcError,
     carrier::Path,
-    proto::{Fields, FrameBuffer, ProtocolError, RequestHead, put_cancel},
+    proto::{Fields, FrameBuffer, ProtocolError, RequestHead, put_cancel, put_void},
     sys::runtime::Instant,
 };
 pub(crate) use driver::Driver;
@@ -184,6 +184,18 @@ impl Lane {
     pub(crate) fn wake_callers(&self) {
         let wakers = self.state.lock().pending.wakers();
         wakers.into_iter().for_each(Waker::wake);
+    }
+
+    /// Sends a frame without a meaning, unless other frames are waiting to be sent.
+    pub(crate) fn send_void(&self) {
+        let mut state = self.state.lock();
+        if state.close_reason.is_some() || !state.out.is_empty() {
+            return;
+        }
+        put_void(state.out.end());
+        let driver = state.wake_driver();
+        drop(state);
+        wake(driver);
     }
 
     /// See [`Pending::begin_stream`]. Also returns `None` if the request was not sent.
