@@ -45,7 +45,7 @@ impl Comparison {
     /// Returns the rules that the default settings have violated.
     pub fn violations(&self) -> Vec<String> {
         let mut violations = Vec::new();
-        if self.excess_percent() > EXCESS_PERCENT_MAX {
+        if self.excess_percent() > EXCESS_PERCENT_MAX + self.noise_percent() {
             violations.push(format!("too many calls fail: {self}"));
         }
         if self.lag_seconds() > LAG_MAX.as_secs_f64() {
@@ -68,11 +68,17 @@ impl Comparison {
         100.0 * excess / self.plan.well_behaved_calls() as f64
     }
 
-    /// Returns the time from the reference's last failure to that with default settings. Without a failure, the
-    /// reference counts as recovered when the disturbance ends.
+    /// Returns by how much the reference's own result varies, as a percentage of all calls. The number of calls that an
+    /// overload fails depends on chance: moving each call of seed 22 by up to 4 ms gives 97 to 107.
+    fn noise_percent(&self) -> f64 {
+        100.0 * (self.reference.failures().count() as f64).sqrt() / self.plan.well_behaved_calls() as f64
+    }
+
+    /// Returns the time from the reference's last failure to that with default settings. The reference
+    /// cannot count as recovered before the disturbance has ended.
     fn lag_seconds(&self) -> f64 {
         let last = |outcome: &Outcome| outcome.failures().last().map(|end| end.at.as_secs_f64());
-        let recovered = last(&self.reference).unwrap_or(self.plan.disturbance.end().as_secs_f64());
+        let recovered = last(&self.reference).unwrap_or_default().max(self.plan.disturbance.end().as_secs_f64());
         last(&self.default).map_or(0.0, |last| last - recovered)
     }
 }
