@@ -3,7 +3,9 @@
 
 use std::{
     future::pending,
+    iter,
     net::SocketAddr,
+    sync::mpsc,
     thread,
     time::{Duration, Instant},
 };
@@ -284,6 +286,48 @@ fn client_cannot_occupy_the_io_thread_by_mixing_slow_and_fast_calls() {
         }
     });
     application.block_on(test).expect("no panic");
+}
+
+#[test]
+#[cfg_attr(macos, ignore = "macOS has only one loopback address")]
+fn slow_calls_within_bursts_of_fast_ones_leave_the_io_thread() {
+    const SLOW: Duration = Duration::from_millis(30);
+    const FAST_CALLS: u32 = 600;
+    const RESPONSE_BYTES: usize = 10;
+    let application = FrozenRuntime::new();
+    let callers = Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
+    let application_thread = thread::current().id();
+    let (report, slow_calls) = mpsc::channel();
+    let compute = move |message: Bytes| {
+        if message == "slow" {
+            // The first poll moves the clock.
+            advance(SLOW).now_or_never();
+            let place = if thread::current().id() == application_thread { "task" } else { "inline" };
+            report.send(place).expect("the test runs");
+        }
+        async { Ok("") }
+    };
+    let identity = Identity::self_signed(["localhost"]).expect("a name");
+    let config = ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone());
+    let config = config.with_io_threads(1).build().expect("a valid configuration");
+    let server = application.block_on(Server::builder(config).register("compute", compute).start());
+    let server = server.expect("a free port");
+    let test = callers.spawn(async move {
+        let _other = RawClient::connect_from("127.0.0.2", server.local_addr(), &identity).await;
+        let mut client = RawClient::connect(server.local_addr(), &identity).await;
+        let mut lane = client.open(LANE, &[]).await;
+        let fast: Vec<u8> = (1..=FAST_CALLS).flat_map(|call| request("compute", call, &[])).collect();
+        let mixed = [request("compute", 0, b"slow"), fast.clone()].concat();
+        for (burst, calls) in iter::once((&fast, FAST_CALLS)).chain([(&mixed, FAST_CALLS + 1); 4]) {
+            lane.send(burst).await;
+            let mut received = 0;
+            while received < calls as usize * RESPONSE_BYTES {
+                received += lane.read().await.len();
+            }
+        }
+    });
+    application.block_on(test).expect("no panic");
+    assert_eq!(Vec::from_iter(slow_calls.try_iter()), ["inline", "task", "task", "task"]);
 }
 
 /// Makes calls that never end, on several connections, until the server refuses nearly every new one.
