@@ -9,7 +9,7 @@ use base64::{
     engine::{DecodePaddingMode, GeneralPurpose, general_purpose::PAD},
 };
 use hyper::StatusCode;
-use rpcnet::ErrorKind;
+use rpcnet::{__internal::encoding::decode_json, ErrorKind};
 use rpcnet_schema::{
     MethodDescription, Primitive, ServiceDescription, Type, Value,
     walk::{self, Path, Visitor},
@@ -40,13 +40,14 @@ pub(crate) fn expand(
     service: &ServiceDescription,
     method: &MethodDescription,
     text: String,
+    depth_max: u16,
 ) -> Result<String, Problem> {
     let invalid = |message| Problem::new(StatusCode::BAD_REQUEST, ErrorKind::Serialization, message);
     let is_value = |string: Range<usize>| !text[string.end..].trim_ascii_start().starts_with(':');
     if !strings(&text).any(is_value) {
         return Ok(text);
     }
-    let Ok(mut arguments) = serde_json::from_str(&text) else { return Ok(text) };
+    let Ok(mut arguments) = decode_json(text.as_bytes(), depth_max) else { return Ok(text) };
     walk::arguments(service, &method.arguments, &mut arguments, &mut DecodeText).map_err(invalid)?;
     let mut decoded = Vec::new();
     list_strings(&arguments, &mut decoded);

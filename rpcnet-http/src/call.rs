@@ -92,7 +92,7 @@ async fn forward<C: Channel>(
     exchange.body = None;
     let mut arguments = if text.is_empty() { "{}".to_owned() } else { text };
     if has_binary {
-        arguments = binary::expand(service, method, arguments)?;
+        arguments = binary::expand(service, method, arguments, state.channel.properties().depth_max())?;
         if !body::reserve(&mut memory, arguments.len()) {
             return Err(body::no_memory_for_request());
         }

@@ -16,6 +16,8 @@ use crate::{
 /// Writes the MessagePack of a JSON text. An unset field is `null`.
 pub(crate) fn decode(text: &[u8], out: &mut Vec<u8>, depth: Depth) -> Transcoded {
     let mut parser = serde_json::Deserializer::from_slice(if text.is_empty() { b"null" } else { text });
+    // `Writer` applies `depth` instead.
+    parser.disable_recursion_limit();
     let parsed = Writer { out, depth }.deserialize(&mut parser).and_then(|()| parser.end());
     parsed.map_err(|error| invalid(format!("expected JSON text: {error}")))
 }
@@ -136,5 +138,17 @@ impl<'de> Visitor<'de> for Writer<'_> {
         }
         header.finish(self.out, count);
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_given_depth_limits_the_nesting() {
+        let text = format!("{}{}", "[".repeat(200), "]".repeat(200));
+        assert!(decode(text.as_bytes(), &mut Vec::new(), Depth::up_to(200)).is_ok());
+        assert!(decode(text.as_bytes(), &mut Vec::new(), Depth::up_to(199)).is_err());
     }
 }

@@ -27,7 +27,9 @@ pub mod dynamic {
 /// One connection to a server, and its replacement when it is lost.
 pub mod connection {
     pub use crate::{
-        client::{Attempts, Change, Established, HedgePermits, History, Owner, State, StateMachine, keep_connected},
+        client::{
+            Attempts, Change, Established, HedgePermits, History, Owner, State, StateMachine, keep_connected,
+        },
         session::calling::{Connection, ConnectionHealth, LoadListener, ResponseFuture, silent_error},
     };
 }
@@ -42,7 +44,7 @@ pub mod encoding {
     use serde::{Serialize, de::DeserializeOwned};
 
     #[cfg(feature = "json")]
-    pub use crate::codec::json::NOT_REPRESENTABLE;
+    pub use crate::codec::json::{NOT_REPRESENTABLE, decode as decode_json};
     #[cfg(feature = "reflection")]
     pub use crate::reflection::internal::schema_lock;
     use crate::{RpcError, codec, proto::Encoding};

@@ -165,6 +165,30 @@ async fn base64_stands_for_bytes() -> TestResult {
     Ok(())
 }
 
+#[derive(Serialize, Deserialize)]
+struct Revision {
+    data: Option<Bytes>,
+    parent: Option<Box<Revision>>,
+}
+
+#[rpcnet::service(name = "shop.Orders")]
+trait History {
+    async fn store(&self, _revision: Revision) {}
+}
+
+impl History for () {}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn base64_stands_for_bytes_up_to_the_maximum_depth() -> TestResult {
+    let (_server, gateway) = serve(HistoryServer::new(())).await?;
+    for (levels, expected) in [(200, 200), (100_000, 400)] {
+        let revision = format!(r#"{}{{"data":"+/8="}}{}"#, r#"{"parent":"#.repeat(levels), "}".repeat(levels));
+        let (status, text) = post(gateway.local_addr(), "store", &format!(r#"{{"_revision":{revision}}}"#), "").await?;
+        assert_eq!(status, expected, "{text}");
+    }
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_origin_that_no_page_has_allows_no_page_and_other_clients_are_served() -> TestResult {
     let (_server, gateway) =

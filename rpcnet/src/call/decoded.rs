@@ -53,6 +53,12 @@ pub(crate) fn decode_counted<T>(
     Ok((decoded?, reservation.reserved.into_inner()))
 }
 
+/// Returns how deeply the values of the current call may be nested.
+#[cfg(feature = "json")]
+pub(crate) fn depth_max() -> u16 {
+    Context::client_memory().and_then(|client| client.upgrade()).map_or(DEPTH_DEFAULT, |client| client.depth_max())
+}
+
 /// The memory of a request while it is decoded.
 struct Reservation<'a> {
     client: Option<&'a Weak<dyn ClientMemory>>,

@@ -40,6 +40,8 @@ pub(crate) use context::{CallerHandle, CallsBack, CancelHandle, Origin, Reusable
 pub use context::{Context, ScopedFuture};
 pub use credentials::{Credentials, HttpRequest};
 pub(crate) use debug::debug_fields;
+#[cfg(feature = "json")]
+pub(crate) use decoded::depth_max;
 pub(crate) use decoded::{ClientMemory, ReservedMemory, decode_counted};
 pub use failed_attempts::FailedAttempts;
 pub use handler_error::{ErrorMessage, HandlerError};

@@ -175,7 +175,7 @@ pub trait WireOutcome: MethodResult + Declared<Returned = Self, Result = Self> {
     ) -> Result<Self::Ok, RpcError>;
 
     /// Decodes the application's error.
-    fn decode_error(body: &[u8]) -> Result<Self::Error, RpcError>;
+    fn decode_error(body: &[u8], limits: ResponseLimits) -> Result<Self::Error, RpcError>;
 }
 
 impl<T: Payload, E: Payload + 'static> WireOutcome for Result<T, E> {
@@ -218,8 +218,8 @@ impl<T: Payload, E: Payload + 'static> WireOutcome for Result<T, E> {
         codec::decode_response(message, lists, limits)
     }
 
-    fn decode_error(body: &[u8]) -> Result<E, RpcError> {
-        codec::decode(body)
+    fn decode_error(body: &[u8], limits: ResponseLimits) -> Result<E, RpcError> {
+        codec::decode_limited(body, limits)
     }
 }
 

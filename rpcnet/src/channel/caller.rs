@@ -4,6 +4,7 @@ use std::{future::Future, sync::Arc, time::Duration};
 
 use super::{
     AnyChannel, Channel, RawResponseStream, StreamingCallResult, encoded,
+    responses::ConvertError,
     resume::{Resume, TypedPosition},
     settings::{ApplicationErrors, CallSettings, Opening},
 };
@@ -14,7 +15,7 @@ use crate::{
         Callee, Encode,
         signature::{ArgumentsOf, OutputOf, RequestOf, RequestTypes, Signature, WireOutcome},
     },
-    codec::{self, Arguments, Cursor, ReceivedLists},
+    codec::{self, Arguments, Cursor, ReceivedLists, ResponseLimits},
     proto::Encoding,
     reflection::internal::CalledSchema,
 };
@@ -189,7 +190,9 @@ impl<C: Channel> Caller<C> {
 
     fn convert<R: WireOutcome>(&self, error: RpcError, register: fn()) -> CallError<R::Error> {
         match self.settings.errors {
-            ApplicationErrors::Decoded => typed_error::<R>(error, register),
+            ApplicationErrors::Decoded => {
+                typed_error::<R>(error, self.channel.properties().response_limits(), register)
+            }
             ApplicationErrors::Encoded => CallError::Rpc(error),
         }
     }
@@ -199,9 +202,11 @@ impl<C: Channel> Caller<C> {
         &self,
         responses: Result<RawResponseStream, RpcError>,
     ) -> StreamingCallResult<OutputOf<S, METHOD>> {
-        let convert = match self.settings.errors {
-            ApplicationErrors::Decoded => |error| typed_error::<OutputOf<S, METHOD>>(error, S::register_errors),
-            ApplicationErrors::Encoded => CallError::Rpc,
+        let convert: ConvertError<_> = match self.settings.errors {
+            ApplicationErrors::Decoded => {
+                |error, limits| typed_error::<OutputOf<S, METHOD>>(error, limits, S::register_errors)
+            }
+            ApplicationErrors::Encoded => |error, _| CallError::Rpc(error),
         };
         let limits = self.channel.properties().response_limits();
         ResponseStream::new(responses, OutputOf::<S, METHOD>::decode_value, limits, convert)
@@ -210,11 +215,11 @@ impl<C: Channel> Caller<C> {
 
 /// Converts the error of a raw call into the error of a typed call. `register` registers the traits of its type.
 #[cold]
-fn typed_error<R: WireOutcome>(error: RpcError, register: fn()) -> CallError<R::Error> {
+fn typed_error<R: WireOutcome>(error: RpcError, limits: ResponseLimits, register: fn()) -> CallError<R::Error> {
     if error.kind() != ErrorKind::Application || R::is_infallible() {
         return CallError::Rpc(error);
     }
-    match R::decode_error(error.body()) {
+    match R::decode_error(error.body(), limits) {
         Ok(application) => {
             register();
             CallError::Application(application)

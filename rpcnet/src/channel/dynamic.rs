@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::{
     AnyChannel, Channel, ResponseStream, encoded,
-    responses::DecodeResponse,
+    responses::{ConvertError, DecodeResponse},
     resume::{NextRequest, Position, Resume, Resumer},
     streaming::{bidirectional, client_streaming, put_bytes, server_streaming},
 };
@@ -51,11 +51,11 @@ pub type AdvanceRequest = Box<dyn FnMut(&[u8], &[u8]) -> Option<Vec<u8>> + Send>
 /// The functions that convert the items and errors of a stream.
 pub(super) struct Decoders<T, E> {
     pub(super) item: DecodeResponse<T>,
-    pub(super) error: fn(RpcError) -> CallError<E>,
+    pub(super) error: ConvertError<E>,
 }
 
 const ENCODED: Decoders<Vec<u8>, Infallible> =
-    Decoders { item: |message, _, _| Ok(message.into_vec()), error: CallError::Rpc };
+    Decoders { item: |message, _, _| Ok(message.into_vec()), error: |error, _| CallError::Rpc(error) };
 
 impl<'a, C: Channel> DynamicClient<'a, C> {
     /// Creates a client for the method `name`, whose messages are plain MessagePack.

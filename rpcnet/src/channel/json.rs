@@ -11,6 +11,7 @@ use super::{
     CallOptions, Channel, DynamicClient, ResponseStream,
     dynamic::Decoders,
     json_position::{JsonArguments, ResumeOptions},
+    responses::ConvertError,
 };
 use crate::{
     CallError, CapturedMetadata, ErrorKind, Executed, Metadata, Requests, RpcError,
@@ -63,7 +64,7 @@ use crate::{
 pub struct JsonClient<C> {
     channel: C,
     options: CallOptions,
-    convert_error: fn(RpcError) -> CallError<String>,
+    convert_error: ConvertError<String>,
     resume: Option<Arc<ResumeOptions>>,
 }
 
@@ -73,14 +74,14 @@ pub type JsonStream = ResponseStream<String, String>;
 impl<C: Channel> JsonClient<C> {
     /// Creates a client that makes its calls over `channel`, such as a [`Client`](crate::Client).
     pub fn new(channel: C) -> Self {
-        Self { channel, options: CallOptions::default(), convert_error: json_error, resume: None }
+        Self { channel, options: CallOptions::default(), convert_error: |error, _| json_error(error), resume: None }
     }
 
     /// Returns a client that reports the handler's errors as [`CallError::Rpc`], which keeps their
     /// [class](RpcError::class). Their kind is [`ErrorKind::Application`], and their [body](RpcError::body) is JSON.
     #[must_use]
     pub fn with_raw_errors(&self) -> Self {
-        let convert_error = |error: RpcError| match error.kind() {
+        let convert_error = |error: RpcError, _| match error.kind() {
             ErrorKind::Application => CallError::Rpc(error),
             _ => json_error(error),
         };
@@ -145,7 +146,7 @@ impl<C: Channel> JsonClient<C> {
     /// Dropping the future cancels the call.
     pub async fn unary(&self, method: &str, arguments: impl Into<String>) -> Result<String, CallError<String>> {
         let response = self.client(method).unary(arguments.into().into_bytes()).await;
-        response.and_then(json_text).map_err(|error| (self.convert_error)(error.in_call(method.to_owned())))
+        response.and_then(json_text).map_err(|error| self.convert(error, method))
     }
 
     /// Calls a method that returns a stream.
@@ -184,7 +185,7 @@ impl<C: Channel> JsonClient<C> {
         requests: impl Requests<String>,
     ) -> Result<String, CallError<String>> {
         let response = self.client(method).client_streaming(arguments.into().into_bytes(), requests).await;
-        response.and_then(json_text).map_err(|error| (self.convert_error)(error.in_call(method.to_owned())))
+        response.and_then(json_text).map_err(|error| self.convert(error, method))
     }
 
     /// Calls a method that takes a stream of requests and returns a stream.
@@ -213,6 +214,10 @@ impl<C: Channel> JsonClient<C> {
 
     fn decoders(&self) -> Decoders<String, String> {
         Decoders { item: response_text, error: self.convert_error }
+    }
+
+    fn convert(&self, error: RpcError, method: &str) -> CallError<String> {
+        (self.convert_error)(error.in_call(method.to_owned()), self.channel.properties().response_limits())
     }
 }
 

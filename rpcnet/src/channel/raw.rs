@@ -81,6 +81,11 @@ impl Properties {
         ResponseLimits { message_bytes_max: self.response_bytes_max, depth_max: self.depth_max }
     }
 
+    /// Returns how deeply the values of the channel may be nested.
+    pub fn depth_max(&self) -> u16 {
+        self.depth_max
+    }
+
     /// Returns the timeout of calls that do not set one.
     pub fn default_timeout(&self) -> Duration {
         self.timeout.unwrap_or(DEFAULT_TIMEOUT)

@@ -309,7 +309,7 @@ pub struct ResponseStream<T, E> {
     decode: DecodeResponse<T>,
     lists: ReceivedLists,
     limits: ResponseLimits,
-    decode_error: fn(RpcError) -> CallError<E>,
+    decode_error: ConvertError<E>,
     /// `None` if the stream is not resumable, or has ended. The mutex is never locked, and makes the stream `Sync`.
     resume: Option<Mutex<Box<Resume<T>>>>,
     resumptions: u32,
@@ -318,16 +318,19 @@ pub struct ResponseStream<T, E> {
 /// Decodes an item.
 pub(super) type DecodeResponse<T> = fn(Cursor<'_>, &mut ReceivedLists, ResponseLimits) -> Result<T, RpcError>;
 
+/// Decodes the handler's error, if the call has one.
+pub(super) type ConvertError<E> = fn(RpcError, ResponseLimits) -> CallError<E>;
+
 impl<T, E> ResponseStream<T, E> {
     /// Converts the result of a raw call. The given functions decode its items and errors.
     pub(super) fn new(
         raw: Result<RawResponseStream, RpcError>,
         decode: DecodeResponse<T>,
         limits: ResponseLimits,
-        decode_error: fn(RpcError) -> CallError<E>,
+        decode_error: ConvertError<E>,
     ) -> Result<Self, CallError<E>> {
         Ok(Self {
-            raw: raw.map_err(decode_error)?,
+            raw: raw.map_err(|error| decode_error(error, limits))?,
             decode,
             lists: ReceivedLists::default(),
             limits,
@@ -386,7 +389,7 @@ impl<T, E> ResponseStream<T, E> {
                 Ok(message) => {
                     (self.decode)((&message).into(), &mut self.lists, self.limits).map_err(|error| self.fail(error))
                 }
-                Err(error) => Err((self.decode_error)(error)),
+                Err(error) => Err((self.decode_error)(error, self.limits)),
             })
         })
     }

@@ -45,18 +45,20 @@ pub(super) fn read<T>(
     read: impl Fn(&mut Decoder<'_>) -> Result<T, DecodeError>,
 ) -> Result<T, DecodeError> {
     lists.read(&mut cursor, memory)?;
-    let mut buffered = Buffered::Unseen;
-    loop {
-        let mut decoder =
-            Decoder { cursor: cursor.clone(), lists, memory, buffered, depth: 0, variants: 0, wrappers: 0 };
-        let result = read(&mut decoder);
-        if result.is_ok() || decoder.buffered != Buffered::SomeNil {
-            let result = result.map_err(|error| Decoder { cursor, ..decoder }.with_path(error));
-            lists.end_message();
-            return result;
+    let result = memory.with_enough_stack(|| {
+        let mut buffered = Buffered::Unseen;
+        loop {
+            let mut decoder =
+                Decoder { cursor: cursor.clone(), lists, memory, buffered, depth: 0, variants: 0, wrappers: 0 };
+            let result = read(&mut decoder);
+            if result.is_ok() || decoder.buffered != Buffered::SomeNil || memory.depth.needs_larger_stack() {
+                return result.map_err(|error| Decoder { cursor: cursor.clone(), ..decoder }.with_path(error));
+            }
+            buffered = Buffered::AsNil;
         }
-        buffered = Buffered::AsNil;
-    }
+    });
+    lists.end_message();
+    result
 }
 
 /// Determines how `Some(None)` is decoded when serde buffers the value.

@@ -12,7 +12,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Deserializer, Error, de::SliceRead};
 
 use self::{representable::IsRepresentable, wrappers::Limited};
-use super::{Cursor, Payload, ReceivedLists, ResponseLimits, SentLists, ValueMemory, undecodable};
+use super::{Cursor, DEPTH, Payload, ReceivedLists, ResponseLimits, SentLists, ValueMemory, undecodable};
 use crate::{ErrorKind, Executed, RpcError, proto::Encoding};
 
 /// The reason why a value has no form in JSON.
@@ -36,9 +36,9 @@ pub(crate) fn encode<T: Payload>(value: &T, out: &mut Vec<u8>) -> Result<(), Rpc
     Err(RpcError::new(ErrorKind::Serialization, Executed::No, message))
 }
 
-/// Decodes a `T` from JSON text.
-fn decode<T: DeserializeOwned>(text: &[u8]) -> Result<T, RpcError> {
-    decode_within(text, &ValueMemory::unlimited()).map_err(undecodable::<T>)
+/// Decodes a `T` of up to `depth_max` levels from JSON text.
+pub fn decode<T: DeserializeOwned>(text: &[u8], depth_max: u16) -> Result<T, RpcError> {
+    decode_within(text, &ValueMemory::unlimited().with_depth_max(&|| depth_max)).map_err(undecodable::<T>)
 }
 
 /// Decodes a `T` from JSON text. Fails if the value needs more than the available `memory`.
@@ -51,10 +51,10 @@ pub(super) fn decode_within<T: DeserializeOwned>(text: &[u8], memory: &ValueMemo
 /// # Errors
 ///
 /// Returns an error for maps whose keys are not strings, and for values that JSON can't represent.
-pub(crate) fn convert(message: &[u8], out: &mut Vec<u8>) -> Result<(), RpcError> {
-    let value: serde_json::Value = super::decode(message)?;
+pub(crate) fn convert(message: &[u8], limits: ResponseLimits, out: &mut Vec<u8>) -> Result<(), RpcError> {
+    let value: serde_json::Value = super::decode_limited(message, limits)?;
     // `Value` decodes infinity, NaN and `Some(None)` as null.
-    let IsRepresentable(is_representable) = super::decode(message)?;
+    let IsRepresentable(is_representable) = super::decode_limited(message, limits)?;
     if !is_representable {
         let message = "JSON cannot represent the value that an interceptor has returned";
         return Err(RpcError::new(ErrorKind::Serialization, Executed::Maybe, message));
@@ -83,16 +83,18 @@ pub(crate) fn json_text(message: Bytes) -> Result<String, RpcError> {
 pub(super) fn read<'de, T>(
     text: &'de [u8],
     memory: &ValueMemory<'_>,
-    read: impl FnOnce(Limited<'_, &mut Deserializer<SliceRead<'de>>>) -> Result<T, Error>,
+    read: impl Fn(Limited<'_, &mut Deserializer<SliceRead<'de>>>) -> Result<T, Error>,
 ) -> Result<T, Error> {
-    let mut deserializer = Deserializer::from_slice(text);
-    // `Limited` applies the limit of `memory` instead.
-    deserializer.disable_recursion_limit();
-    let failed = RefCell::default();
-    let value = read(Limited::new(&mut deserializer, memory, &failed));
-    let value = value.map_err(|error| path::with_path(error, text, &failed.take()))?;
-    deserializer.end()?;
-    Ok(value)
+    memory.with_enough_stack(|| {
+        let mut deserializer = Deserializer::from_slice(text);
+        // `Limited` applies the limit of `memory` instead.
+        deserializer.disable_recursion_limit();
+        let failed = RefCell::default();
+        let value = read(Limited::new(&mut deserializer, memory, &failed));
+        let value = value.map_err(|error| path::with_path(error, text, &failed.take()))?;
+        deserializer.end()?;
+        Ok(value)
+    })
 }
 
 /// Returns whether decoding `text` would result in a different value than `value`.
@@ -112,7 +114,8 @@ fn changes<T: Payload>(value: &T, text: &[u8]) -> bool {
     if !may_be_lossy(&before) {
         return false;
     }
-    let read_back = decode::<T>(text).and_then(|read| super::encode(&read, &mut after));
+    // The value exists, so its depth needs no limit.
+    let read_back = decode::<T>(text, *DEPTH.end()).and_then(|read| super::encode(&read, &mut after));
     // After sorting, the bytes are equal even if the entries of a `HashMap` were encoded in a different order.
     before.sort_unstable();
     after.sort_unstable();

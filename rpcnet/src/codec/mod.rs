@@ -78,7 +78,15 @@ pub(crate) fn encode_item<T: Serialize>(item: &T, lists: &mut SentLists, out: &m
 /// Fails if the value needs far more memory than its message. Otherwise, a server could exhaust the memory of its
 /// clients with a few responses.
 pub(crate) fn decode<'a, T: DeserializeOwned>(message: impl Into<Cursor<'a>>) -> Result<T, RpcError> {
-    decode_response(message.into(), &mut ReceivedLists::default(), ResponseLimits::DEFAULT)
+    decode_limited(message, ResponseLimits::DEFAULT)
+}
+
+/// Decodes a single message like [`decode`], within the limits of a client.
+pub(crate) fn decode_limited<'a, T: DeserializeOwned>(
+    message: impl Into<Cursor<'a>>,
+    limits: ResponseLimits,
+) -> Result<T, RpcError> {
+    decode_response(message.into(), &mut ReceivedLists::default(), limits)
 }
 
 /// Decodes a response or the next item of a stream of responses, like [`decode`].

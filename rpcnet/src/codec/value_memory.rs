@@ -43,6 +43,19 @@ impl<'a> ValueMemory<'a> {
         Self::new(&|_| true)
     }
 
+    /// Runs `decode`, and repeats it on a larger stack if the value is deeply nested.
+    #[inline]
+    pub(super) fn with_enough_stack<T>(&self, mut decode: impl FnMut() -> T) -> T {
+        let mut result = decode();
+        if self.depth.needs_larger_stack() {
+            self.depth.on_larger_stacks(&mut || {
+                self.free.set(UNCOUNTED_BYTES + self.reserved.get());
+                result = decode();
+            });
+        }
+        result
+    }
+
     /// Counts the memory of a list's element, or of the value in a map's entry.
     #[inline]
     pub(super) fn add_value<T>(&self) -> Result<(), OutOfMemory> {

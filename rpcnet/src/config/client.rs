@@ -220,8 +220,8 @@ impl ClientConfigBuilder {
         /// and 1 GiB.
         pub fn with_max_message_size(bytes: usize) => message_bytes_max = bytes;
 
-        /// Sets how deeply the values of a response may be nested (default: 256). Each struct, enum, list and map is a
-        /// level. Must be between 128 and 10,000.
+        /// Sets how deeply a response or a handler's error may be nested (default: 256). Each struct, enum, list and map
+        /// is a level. Must be between 128 and 10,000.
         ///
         /// The calling thread should have 8 KiB of stack for each permitted level.
         pub fn with_max_depth(levels: u16) => depth_max = levels;

@@ -17,7 +17,7 @@ use crate::{
         signature::{ArgumentsOf, EncodeItem, OutputOf, RequestTypes, Signature, WireOutcome},
     },
     channel::Caller,
-    codec::{self, Payload},
+    codec::{self, Payload, ResponseLimits},
     fallible_requests,
     proto::{Encoding, SUPERSEDED, Status},
     service::SendItems,
@@ -44,7 +44,7 @@ impl<C: Channel> ForwardedCall<C> {
     /// Forwards a unary call.
     pub fn unary<S: Signature<METHOD> + 'static, const METHOD: usize>(self) -> ForwardedReply {
         reply_or_refusal(async move {
-            let relay = Relay::new(&self.call);
+            let relay = Relay::new(&self.call, &self.channel);
             let (arguments, _reserved) = self.call.arguments::<S, METHOD>()?;
             // The message keeps a packet buffer allocated.
             drop(self.call);
@@ -56,7 +56,7 @@ impl<C: Channel> ForwardedCall<C> {
     /// Forwards a call that returns a stream.
     pub fn server_streaming<S: Signature<METHOD> + 'static, const METHOD: usize>(self) -> ForwardedReply {
         reply_or_refusal(async move {
-            let relay = Relay::new(&self.call);
+            let relay = Relay::new(&self.call, &self.channel);
             let (arguments, _reserved, streams) = self.call.open::<S, METHOD>()?;
             streams.requests.close();
             let responses = relay.caller(self.channel).server_streaming::<S, METHOD>(arguments);
@@ -70,7 +70,7 @@ impl<C: Channel> ForwardedCall<C> {
         advance: fn(&mut ArgumentsOf<S, METHOD>, &<OutputOf<S, METHOD> as MethodResult>::Ok) -> bool,
     ) -> ForwardedReply {
         reply_or_refusal(async move {
-            let relay = Relay::new(&self.call);
+            let relay = Relay::new(&self.call, &self.channel);
             let (arguments, _reserved, streams) = self.call.open::<S, METHOD>()?;
             streams.requests.close();
             let responses = relay.caller(self.channel).resumable::<S, METHOD>(arguments, advance);
@@ -84,7 +84,7 @@ impl<C: Channel> ForwardedCall<C> {
         S: Signature<METHOD, Types: RequestTypes> + 'static,
     {
         reply_or_refusal(async move {
-            let mut relay = Relay::new(&self.call);
+            let mut relay = Relay::new(&self.call, &self.channel);
             let (arguments, _reserved, streams) = self.call.open::<S, METHOD>()?;
             let requests = relay.requests(&streams);
             let response = relay.caller(self.channel).client_streaming::<S, METHOD, _>(arguments, requests);
@@ -98,7 +98,7 @@ impl<C: Channel> ForwardedCall<C> {
         S: Signature<METHOD, Types: RequestTypes> + 'static,
     {
         reply_or_refusal(async move {
-            let mut relay = Relay::new(&self.call);
+            let mut relay = Relay::new(&self.call, &self.channel);
             let (arguments, _reserved, streams) = self.call.open::<S, METHOD>()?;
             let requests = relay.requests(&streams);
             let responses = relay.caller(self.channel).bidirectional::<S, METHOD, _>(arguments, requests);
@@ -115,14 +115,17 @@ fn reply_or_refusal(call: impl Future<Output = Result<Reply, Reply>> + Send + 's
 struct Relay {
     /// The encoding of the caller.
     encoding: Encoding,
+    /// The limits of the channel to the workers.
+    limits: ResponseLimits,
     response_metadata: CapturedMetadata,
     /// The error of the caller's stream of requests. `None` if the call has no such stream.
     request_error: Option<Arc<OnceLock<RpcError>>>,
 }
 
 impl Relay {
-    fn new(call: &EncodedCall) -> Self {
-        Self { encoding: call.encoding, response_metadata: CapturedMetadata::new(), request_error: None }
+    fn new(call: &EncodedCall, channel: &impl Channel) -> Self {
+        let limits = channel.properties().response_limits();
+        Self { encoding: call.encoding, limits, response_metadata: CapturedMetadata::new(), request_error: None }
     }
 
     /// Returns a caller with the user, the priority and the deadline of the current call, even if the channel's or the
@@ -207,10 +210,12 @@ impl Relay {
             return match self.encoding {
                 Encoding::MessagePack | Encoding::Rows => Reply::status(status, error.body().clone()),
                 #[cfg(feature = "json")]
-                Encoding::Json => Reply::encode_with(status, |out| crate::codec::json::convert(error.body(), out)),
+                Encoding::Json => {
+                    Reply::encode_with(status, |out| crate::codec::json::convert(error.body(), self.limits, out))
+                }
             };
         }
-        let mut reply = match R::decode_error(error.body()) {
+        let mut reply = match R::decode_error(error.body(), self.limits) {
             Ok(decoded) => R::error_reply(decoded, self.encoding),
             Err(undecodable) => failure::reply(&undecodable.with_executed(Executed::Yes)),
         };

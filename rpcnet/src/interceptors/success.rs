@@ -77,7 +77,11 @@ fn converted(value: Reply, encoding: Encoding) -> Reply {
     match encoding {
         Encoding::MessagePack | Encoding::Rows => value,
         #[cfg(feature = "json")]
-        Encoding::Json => Reply::encode_with(value.status, |out| codec::json::convert(value.message.as_slice(), out)),
+        Encoding::Json => {
+            let limits =
+                codec::ResponseLimits { depth_max: crate::call::depth_max(), ..codec::ResponseLimits::DEFAULT };
+            Reply::encode_with(value.status, |out| codec::json::convert(value.message.as_slice(), limits, out))
+        }
     }
 }
 

@@ -122,7 +122,7 @@ impl IoRuntime {
         if shared.host.shares_runtime || shared.config.settings().connection.is_simulated() {
             return Ok(Self { handle: shared.host.application.clone(), thread: None });
         }
-        let thread = IoThread::start(index, Arc::clone(running)).await?;
+        let thread = IoThread::start(index, shared.host.accounts.limits.depth_max, Arc::clone(running)).await?;
         Ok(Self { handle: thread.runtime.clone(), thread: Some(Arc::new(thread)) })
     }
 

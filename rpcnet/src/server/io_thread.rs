@@ -7,7 +7,7 @@ use tokio::{
     sync::oneshot,
 };
 
-use crate::{ErrorKind, Executed, RpcError};
+use crate::{ErrorKind, Executed, RpcError, codec::DEPTH_DEFAULT};
 
 /// The handle of an IO thread, which runs until the handle is dropped.
 pub(super) struct IoThread {
@@ -16,8 +16,9 @@ pub(super) struct IoThread {
 }
 
 impl IoThread {
-    /// Starts a thread. It drops `kept` when it has dropped its tasks.
-    pub(super) async fn start(index: usize, kept: impl Send + 'static) -> Result<Self, RpcError> {
+    /// Starts a thread whose handlers can follow values of `depth_max` levels. It drops `kept` when it has dropped its
+    /// tasks.
+    pub(super) async fn start(index: usize, depth_max: u16, kept: impl Send + 'static) -> Result<Self, RpcError> {
         let (ready, started) = oneshot::channel();
         let (running, dropped) = oneshot::channel();
         let run = move || {
@@ -30,7 +31,11 @@ impl IoThread {
             }
             drop(kept);
         };
-        thread::Builder::new().name(format!("rpcnet-io-{index}")).spawn(run).map_err(not_started)?;
+        let mut thread = thread::Builder::new().name(format!("rpcnet-io-{index}"));
+        if depth_max > DEPTH_DEFAULT {
+            thread = thread.stack_size(STACK_BYTES + usize::from(depth_max) * STACK_BYTES_PER_LEVEL);
+        }
+        thread.spawn(run).map_err(not_started)?;
         let runtime = started.await.unwrap_or_else(|_| Err(io::Error::other("the thread panicked")));
         Ok(Self { runtime: runtime.map_err(not_started)?, _running: running })
     }
@@ -46,6 +51,10 @@ pub(super) fn not_started(error: io::Error) -> RpcError {
     let message = "cannot start an IO thread; check the limits of threads and open files";
     RpcError::new(ErrorKind::Io, Executed::No, message).with_source(error)
 }
+
+/// The default of Rust's threads, and what the book advises for each permitted level beyond the default depth.
+const STACK_BYTES: usize = 2 << 20;
+const STACK_BYTES_PER_LEVEL: usize = 8 << 10;
 
 /// The number of task polls after which the runtime checks for packets. The task of a stream may take half a
 /// millisecond for each poll, so with tokio's default of 61 a single busy client would delay others by 10 ms or more

@@ -1,11 +1,15 @@
 //! Deeply nested values, and the causes that errors of decoding name.
 
-use std::{collections::BTreeMap, fmt::Debug, num::NonZeroU8};
+use std::{collections::BTreeMap, fmt::Debug, hint::black_box, num::NonZeroU8, thread};
 
-use rpcnet::{Client, ClientConfig, ErrorKind, Executed, RpcError, Server, ServerConfigBuilder};
+use futures::{Stream, StreamExt, stream};
+use rpcnet::{CallError, Client, ClientConfig, ErrorKind, Executed, RpcError, Server, ServerConfigBuilder};
 use serde::{Deserialize, Serialize};
 
-use crate::common::development;
+use crate::common::{
+    self, development,
+    frozen::{CALLS_UNTIL_INLINE, FrozenRuntime},
+};
 
 /// Each way in which a type can contain itself.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -47,8 +51,76 @@ enum Filter {
     Or { left: Box<Filter> },
 }
 
+/// Defines a recursive struct with many fields, each of which needs stack in a debug build.
+macro_rules! record {
+    ($Name:ident, $Parent:ty) => {
+        record!($Name, $Parent, a b c d e f g h i j k l m n o p q r s t u v w x y z aa bb cc dd ee ff gg hh ii jj kk);
+    };
+    ($Name:ident, $Parent:ty, $($field:ident)*) => {
+        #[derive(Serialize, Deserialize)]
+        struct $Name {
+            $($field: Option<String>,)*
+            parent: Option<Box<$Parent>>,
+        }
+    };
+}
+
+record!(Plain, Plain);
+record!(InTagged, TaggedRecord);
+record!(InUntagged, UntaggedRecord);
+record!(InFlattened, FlattenedRecord);
+
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "type")]
+enum TaggedRecord {
+    Reply(InTagged),
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum UntaggedRecord {
+    Reply(InUntagged),
+}
+
+#[derive(Serialize, Deserialize)]
+struct FlattenedRecord {
+    #[serde(flatten)]
+    fields: InFlattened,
+}
+
+#[rpcnet::service]
+trait Records {
+    async fn plain(&self, _record: Plain) {}
+    async fn tagged(&self, _record: TaggedRecord) {}
+    async fn untagged(&self, _record: UntaggedRecord) {}
+    async fn flattened(&self, _record: FlattenedRecord) {}
+}
+
+impl Records for () {}
+
 #[rpcnet::service]
 trait Trees {
+    async fn fail(&self, levels: usize) -> Result<(), Filter> {
+        Err(filter(levels))
+    }
+
+    async fn fail_later(&self, levels: usize) -> impl Stream<Item = Result<(), Filter>> {
+        stream::iter([Ok(()), Err(filter(levels))])
+    }
+
+    /// Follows the filter by recursion. Returns whether that has happened on an IO thread.
+    async fn evaluate(&self, filter: Filter) -> bool {
+        fn follow(filter: &Filter) {
+            let frame = black_box([0_u8; 1024]);
+            if let Filter::Or { left } = filter {
+                follow(left);
+            }
+            black_box(&frame);
+        }
+        follow(&filter);
+        thread::current().name().is_some_and(|name| name.starts_with("rpcnet-io"))
+    }
+
     async fn filter(&self, filter: Filter) -> Filter {
         filter
     }
@@ -63,11 +135,16 @@ impl Trees for () {
 }
 
 async fn connect(server: ServerConfigBuilder, client_depth: Option<u16>) -> (Server, Client) {
-    let server = Server::builder(server.build().expect("valid")).service(TreesServer::new(()));
+    let server =
+        Server::builder(server.build().expect("valid")).service(TreesServer::new(())).service(RecordsServer::new(()));
     let server = server.start().await.expect("a port");
     let config = client_depth.into_iter().fold(ClientConfig::development(), |config, it| config.with_max_depth(it));
     let client = Client::connect(server.local_addr(), config.build().expect("valid")).await.expect("a server");
     (server, client)
+}
+
+fn filter(levels: usize) -> Filter {
+    (0..levels).fold(Filter::Id, |left, _| Filter::Or { left: left.into() })
 }
 
 fn nested(levels: usize, wrap: fn(Tree) -> Tree) -> Tree {
@@ -107,7 +184,6 @@ async fn values_of_each_kind_nest_100_levels_deep() {
 #[test]
 fn each_side_has_a_setting_that_counts_the_levels_of_the_type() {
     const STACK_BYTES: usize = 16 << 20;
-    let filter = |levels| (0..levels).fold(Filter::Id, |left, _| Filter::Or { left: left.into() });
     let run = async move {
         let (_server, client) = connect(development(), None).await;
         let client = TreesClient::new(client);
@@ -126,6 +202,63 @@ fn each_side_has_a_setting_that_counts_the_levels_of_the_type() {
     let runtime = runtime.enable_all().thread_stack_size(STACK_BYTES).build().expect("a runtime");
     let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(move || runtime.block_on(run));
     thread.expect("a thread").join().expect("no panic");
+}
+
+#[tokio::test]
+async fn large_types_do_not_overflow_the_stack_within_the_limit() {
+    let (_server, client) = connect(development(), None).await;
+    for (method, levels) in [("plain", 120), ("tagged", 250), ("untagged", 250), ("flattened", 250)] {
+        let method = format!("Records.{method}");
+        let level = b"\x82\xa4type\xa5Reply\xa6parent";
+        let request = [b"\x81\xa7_record", &*level.repeat(levels), b"\xc0"].concat();
+        client.call(&method, request).await.expect(&method);
+        #[cfg(feature = "json")]
+        {
+            let json = format!("{}null{}", r#"{"type":"Reply","parent":"#.repeat(levels), "}".repeat(levels));
+            let client = rpcnet::JsonClient::new(client.clone());
+            client.unary(&method, format!(r#"{{"_record":{json}}}"#)).await.expect(&method);
+        }
+    }
+}
+
+#[tokio::test]
+async fn setting_of_a_client_covers_typed_errors() {
+    const LEVELS: usize = 300;
+    let (_server, client) = connect(development(), None).await;
+    let error = TreesClient::new(client).fail(LEVELS).await.expect_err("an error");
+    assert_names_the_limit(error.rpc_error().expect("too deep"), "more than 256 levels");
+
+    let (_worker, to_worker) = connect(development(), Some(600)).await;
+    let director =
+        Server::builder(development().build().expect("valid")).service(TreesServer::forward(to_worker.clone()));
+    let director = director.start().await.expect("a port");
+    let config = ClientConfig::development().with_max_depth(600).build().expect("valid");
+    let to_director = Client::connect(director.local_addr(), config).await.expect("a server");
+    for client in [to_worker, to_director].map(TreesClient::new) {
+        client.fail(LEVELS).await.expect_err("an error").into_application().expect("of the handler");
+        let items: Vec<_> = client.fail_later(LEVELS).await.expect("a stream").collect().await;
+        assert!(matches!(items[..], [Ok(()), Err(CallError::Application(_))]));
+    }
+}
+
+#[test]
+fn io_threads_have_the_stack_for_the_maximum_depth() {
+    const LEVELS: usize = 5_000;
+    let application = FrozenRuntime::new();
+    let callers =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
+    let config = development().with_io_threads(1).with_max_depth(10_000).build().expect("valid");
+    let server = application.block_on(Server::builder(config).service(TreesServer::new(())).start()).expect("a port");
+    let test = callers.spawn(async move {
+        let client = common::raw_client(&server).await;
+        for _ in 0..CALLS_UNTIL_INLINE {
+            TreesClient::new(client.clone()).evaluate(Filter::Id).await.expect("a response");
+        }
+        let request = [b"\x81\xa6filter", &*b"\x81\xa2Or\x81\xa4left".repeat(LEVELS), b"\xa2Id"].concat();
+        const TRUE: [u8; 1] = [0xc3];
+        assert_eq!(client.call("Trees.evaluate", request).await.expect("a response"), TRUE[..]);
+    });
+    application.block_on(test).expect("no panic");
 }
 
 #[tokio::test]
