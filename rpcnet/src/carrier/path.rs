@@ -32,6 +32,8 @@ pub(crate) struct Path {
     heard: WrappingCounter,
     /// How often the data of streams has been sent or received. Pings and acknowledgements do not count.
     traffic: WrappingCounter,
+    /// The number of resets that another process has sent from the peer's address.
+    foreign_resets: WrappingCounter,
     /// The number of packets sent to the peer.
     sent: AtomicU32,
     /// The number of stream bytes sent, without retransmissions.
@@ -151,6 +153,17 @@ impl Path {
     /// Waits until [`Path::heard`] differs from `heard`. See [`WrappingCounter::changed_from`].
     pub(crate) async fn heard_after(&self, heard: u32) {
         self.heard.changed_from(heard).await;
+    }
+
+    /// Records a reset from the peer's address that the peer has not sent. May only be called by the endpoint's task.
+    #[cfg(not(browser))]
+    pub(crate) fn record_foreign_reset(&self) {
+        self.foreign_resets.increment();
+    }
+
+    /// Waits for the first such reset after this call.
+    pub(crate) fn next_foreign_reset(&self) -> impl Future<Output = ()> {
+        self.foreign_resets.changed_from(self.foreign_resets.get())
     }
 
     /// Returns a number that changes when the data of a stream is sent or received.

@@ -298,8 +298,8 @@ impl ServerConfigBuilder {
         /// Sets how deeply the values of a request may be nested (default: 256). Each struct, enum, list and map is a
         /// level, and so are the arguments together. Must be between 128 and 10,000.
         ///
-        /// Decoding may use 6 KiB of stack for each permitted level, and the handler needs stack for the value too.
-        /// So give the runtime's threads at least 8 KiB for each level, with tokio's `thread_stack_size`.
+        /// Handlers need stack for each level of a value. So give the runtime's threads at least 8 KiB for each
+        /// permitted level, with tokio's `thread_stack_size`. The server's IO threads have that by themselves.
         pub fn with_max_depth(levels: u16) => limits.depth_max = levels;
 
         /// Sets the maximum number of concurrent unary calls on a connection (default: 4096).
@@ -456,10 +456,11 @@ impl ServerConfigBuilder {
         ///
         /// After a crash, a new server answers the packets of old connections with a stateless reset, so that their
         /// clients reconnect at once. By default, that works on Linux, if the new server has the same address in the
-        /// same network namespace, and the machine has not rebooted. Other clients notice the silence instead.
+        /// same network namespace, and the machine has not rebooted. Otherwise, clients need about a second.
         ///
-        /// With this setting, resets also work after a reboot, in a new container, and on other systems. Do not use it
-        /// for replicas that run at the same time: one packet that reaches the wrong replica would end its connection.
+        /// With this setting, the first reset also suffices after a reboot, in a new container, and on other systems.
+        /// Do not use it for replicas that run at the same time: one packet that reaches the wrong replica would end its
+        /// connection.
         pub fn with_shared_reset_secret(is_shared: bool) => has_shared_reset_secret = is_shared;
     }
 

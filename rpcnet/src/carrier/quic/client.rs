@@ -19,6 +19,7 @@ use super::{
     CLOSE_GRACE, CLOSING_TIME, Connection, Socket,
     errors::{connection_error, no_socket, refused},
     events::Recorder,
+    foreign_resets::{ForeignResets, LastSource},
     port_unreachable::port_unreachable_error,
     reachability::unreachable_error,
     settings::{self, MtuByPath},
@@ -114,8 +115,15 @@ impl Endpoint {
         let limits = settings::limits(connection, config.settings().connect_timeout, windows)?;
         let (frame_observer, packet_filter) = observe(windows);
         let records_certificates = connection.age_max.is_some() || may_serve;
-        let recorder =
-            Recorder { idle_timeout: connection.idle_timeout, records_certificates, makes_calls: true, server: None };
+        let source = LastSource::default();
+        let foreign_resets = Some(ForeignResets::new(source.clone()));
+        let recorder = Recorder {
+            idle_timeout: connection.idle_timeout,
+            records_certificates,
+            makes_calls: true,
+            server: None,
+            foreign_resets,
+        };
         let start = || -> Result<_, Box<dyn std::error::Error>> {
             let builder = s2n_quic::Client::builder()
                 .with_tls(quic_tls::Client::from(tls))?
@@ -123,7 +131,7 @@ impl Endpoint {
                 .with_limits(limits.with_max_open_remote_bidirectional_streams(streams_max).map_err(refused)?)?
                 .with_mtu(MtuByPath { configured: connection.max_mtu })?
                 .with_event((recorder, frame_observer))?
-                .with_packet_interceptor(packet_filter)?
+                .with_packet_interceptor((source, packet_filter))?
                 .with_congestion_controller(controllers)?;
             #[cfg(feature = "simulation")]
             let builder = builder.with_random(super::simulated::random::Randomness)?;

@@ -11,6 +11,7 @@ use s2n_quic_core::transport;
 use super::{
     admission::HandshakeAdmission,
     errors::tls_alert,
+    foreign_resets::ForeignResets,
     workarounds::{Paths, system_ports},
 };
 use crate::{
@@ -31,6 +32,8 @@ pub(super) struct Recorder {
     pub(super) makes_calls: bool,
     /// A server's admission control, and the reason why it has rejected the last certificate.
     pub(super) server: Option<(HandshakeAdmission, Rejection)>,
+    /// `None` on a server.
+    pub(super) foreign_resets: Option<ForeignResets>,
 }
 
 /// The state of one connection. It is dropped once QUIC has removed the connection and all handles to it are dropped.
@@ -79,9 +82,20 @@ impl Subscriber for Recorder {
         let addr =
             system_ports::reveal(started.path.remote_addr.clone().into(), started.path.local_addr.clone().into());
         record.addr = Some(addr);
+        if let Some(resets) = &mut self.foreign_resets {
+            resets.add(started.path.remote_addr.clone().into(), &record.path);
+        }
         if let Some((admission, _)) = &self.server {
             record._counted = Some(admission.accounts.count_connection(addr.into()));
             record.slot = Some(admission.start_handshake());
+        }
+    }
+
+    fn on_endpoint_datagram_dropped(&mut self, _: &events::EndpointMeta, dropped: &events::EndpointDatagramDropped) {
+        if let Some(resets) = &self.foreign_resets
+            && matches!(dropped.reason, events::DatagramDropReason::UnknownDestinationConnectionId { .. })
+        {
+            resets.count();
         }
     }
 

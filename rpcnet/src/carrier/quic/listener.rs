@@ -70,6 +70,7 @@ impl Listener {
             idle_timeout: connection.idle_timeout,
             records_certificates: server.verifies_clients(),
             makes_calls: connection.is_duplex,
+            foreign_resets: None,
             server: Some((admission.clone(), rejection)),
         };
         let start = || -> Result<_, Box<dyn std::error::Error>> {

@@ -11,6 +11,7 @@ mod connection_id;
 mod errors;
 mod event_loop;
 mod events;
+mod foreign_resets;
 #[cfg_attr(not(linux), path = "handover/unsupported.rs")]
 mod handover;
 mod listener;
@@ -216,6 +217,11 @@ impl Acceptor {
 fn split(stream: BidirectionalStream, send_buffer_bytes: u32) -> Stream {
     let (receive, send) = stream.split();
     (super::ReceiveStream::Quic(receive.into()), super::SendStream::Quic(SendStream::new(send, send_buffer_bytes)))
+}
+
+/// Compares IP addresses and ports, but not the flow label and other fields that the system may add to IPv6 addresses.
+fn is_same_host(one: SocketAddr, other: SocketAddr) -> bool {
+    (one.ip().to_canonical(), one.port()) == (other.ip().to_canonical(), other.port())
 }
 
 fn close(handle: &Handle, code: CloseCode) {

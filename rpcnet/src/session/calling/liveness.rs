@@ -1,7 +1,7 @@
 //! Probes the peer of a connection, and records in its [`ConnectionHealth`] whether it is silent.
 //!
 //! A paused process, a long computation and a dead path look the same. So silence ends no connection: only the idle
-//! timeout does, unless the user has chosen [`Probing::Strict`].
+//! timeout does, unless the user has chosen [`Probing::Strict`], or another process answers the probes.
 //!
 //! Silence is counted in steps instead of being read from the clock, which continues while this process is paused.
 
@@ -26,7 +26,7 @@ pub(super) struct Liveness<'a, P> {
 }
 
 impl<P: Fn()> Liveness<'_, P> {
-    /// Calls `on_overdue` each time that the peer becomes overdue. Returns only if the probing is strict, with the
+    /// Calls `on_overdue` each time that the peer becomes overdue. Returns when the connection must end, with the
     /// error for the calls in flight.
     pub(super) async fn watch(&self, on_overdue: impl Fn()) -> RpcError {
         loop {
@@ -35,7 +35,11 @@ impl<P: Fn()> Liveness<'_, P> {
                 heard = self.unacknowledged_packets() => heard,
             };
             match self.probing {
-                Probing::Adaptive { .. } => self.sit_out_silence(heard, &on_overdue).await,
+                Probing::Adaptive { .. } => {
+                    if let Err(error) = self.sit_out_silence(heard, &on_overdue).await {
+                        return error;
+                    }
+                }
                 Probing::Strict { .. } if self.health.permits.is_in_use() => return connection_lost(),
                 Probing::Strict { .. } => {}
             }
@@ -138,32 +142,54 @@ impl<P: Fn()> Liveness<'_, P> {
         }
     }
 
-    /// Reports the peer as silent until a packet arrives after the count `heard`.
-    async fn sit_out_silence(&self, heard: u32, on_overdue: impl Fn()) {
+    /// Reports the peer as silent until a packet arrives after the count `heard`. Fails if another process has taken
+    /// the peer's place.
+    async fn sit_out_silence(&self, heard: u32, on_overdue: impl Fn()) -> Result<(), RpcError> {
         let path = &self.health.path;
         let mut silence = self.probing.silent_after(path.probe_timeout());
+        let mut foreign_resets = 0;
         self.health.set(Hearing::Silent);
         while path.heard() == heard {
             if silence >= self.health.tolerance() && !self.health.is_overdue() {
                 self.health.set(Hearing::Overdue);
                 on_overdue();
             }
+            let foreign_reset = path.next_foreign_reset();
             (self.ping)();
             let step = (silence / PROBES_PER_DOUBLING).clamp(GRACE, KEEP_ALIVE_INTERVAL);
             tokio::select! {
                 () = path.heard_after(heard) => {}
                 () = self.health.probe_requested.notified() => {}
                 () = sleep(step) => silence += step,
+                () = foreign_reset => {
+                    foreign_resets += 1;
+                    if foreign_resets == FOREIGN_RESETS_MAX {
+                        return Err(connection_forgotten());
+                    }
+                    let _ = timeout(GRACE, path.heard_after(heard)).await;
+                    silence += GRACE;
+                }
             }
         }
         self.health.set(Hearing::Heard);
+        Ok(())
     }
+}
+
+fn connection_forgotten() -> RpcError {
+    let message = "connection lost: the server at this address does not know it (stateless reset); it has restarted, \
+                   or the route leads to another replica";
+    RpcError::new(ErrorKind::Connection, Executed::Maybe, message)
 }
 
 fn connection_lost() -> RpcError {
     let message = "connection lost: the server acknowledged no packet despite several probes";
     RpcError::new(ErrorKind::Connection, Executed::Maybe, message)
 }
+
+/// The number of probes of one silence, a [`GRACE`] apart, that another process must answer. A balancer can send single
+/// packets to the wrong replica.
+const FOREIGN_RESETS_MAX: u32 = 5;
 
 /// A peer is probed at least this often in the time for which it may be silent.
 const PROBES_PER_TOLERANCE: u32 = 3;
@@ -301,6 +327,29 @@ mod tests {
         };
         time_until(trickle, peer.watch(DEFAULT)).await;
         assert_eq!(peer.times_overdue.get(), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn resets_of_another_process_end_the_connection_only_if_they_persist() {
+        let peer = Peer::paused();
+        let _call = peer.health.permits.try_acquire();
+        let mut watching = pin!(peer.watch(DEFAULT));
+        let reset_for = async |time: Duration| {
+            for _ in 0..time.as_millis() {
+                peer.health.path.record_foreign_reset();
+                sleep(RTT).await;
+            }
+        };
+        for _ in 0..3 {
+            time_until(peer.health.silent(), &mut watching).await;
+            time_until(reset_for(3 * GRACE), &mut watching).await;
+            time_until(sleep(MINUTE), &mut watching).await;
+            peer.health.path.record_received();
+            time_until(peer.health.heard(), &mut watching).await;
+        }
+        time_until(peer.health.silent(), &mut watching).await;
+        let (error, ()) = tokio::join!(watching, reset_for(5 * GRACE));
+        assert!(error.to_string().contains("does not know it"), "{error}");
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,8 +1,8 @@
 //! Calls of a plain client during and after an outage.
 
-use std::{error::Error, future::pending, rc::Rc, time::Duration};
+use std::{cell::Cell, error::Error, future::pending, rc::Rc, time::Duration};
 
-use rpcnet::{AnyChannel, RpcError, prelude::*};
+use rpcnet::{AnyChannel, ErrorKind, Executed, RpcError, prelude::*};
 use rpcnet_cluster::{ClusterClient, StaticWorkers, TestCluster, TestClusterBuilder, TestNode};
 use tokio::{
     sync::Barrier,
@@ -179,6 +179,29 @@ fn call_that_a_reboot_has_lost_fails_soon_after_the_restart() {
                 Ok(())
             });
         }
+    }
+}
+
+#[test]
+fn call_fails_within_seconds_if_the_restarted_server_has_another_secret() {
+    for outage in [100, 4_500, 17_000].map(Duration::from_millis) {
+        let boots = Rc::new(Cell::new(0));
+        let server = TestCluster::builder().with_node("a", async move |node| {
+            let config = node.server_config().with_shared_reset_secret(boots.replace(1) == 0);
+            node.serve(&Server::builder(config.build()?).service(PollsServer::new(())).start().await?).await
+        });
+        server.run(async move |cluster| {
+            let (_client, poll) = start_poll(cluster.node()).await?;
+            cluster.kill("a").await;
+            sleep(outage).await;
+            cluster.restart("a").await;
+            let restarted = Instant::now();
+            let error = poll.await?.expect_err("the call is lost");
+            assert!(error.to_string().contains("does not know it"), "{error}");
+            assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::Maybe));
+            assert!(restarted.elapsed() < Duration::from_secs(2), "{:?} after {outage:?}", restarted.elapsed());
+            Ok(())
+        });
     }
 }
 

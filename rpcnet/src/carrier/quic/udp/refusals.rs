@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, SetOnce};
 
 use super::socket::Socket;
-use crate::sys::error_queue;
+use crate::{carrier::quic::is_same_host, sys::error_queue};
 
 /// The peers of a socket. The socket has one error queue for all of them, so each error is passed on to the
 /// peer that it concerns.
@@ -63,11 +63,6 @@ impl Peers {
             }
         }
     }
-}
-
-/// Compares IP addresses and ports, but not the flow label and other fields that the system may add to IPv6 addresses.
-fn is_same_host(one: SocketAddr, other: SocketAddr) -> bool {
-    (one.ip().to_canonical(), one.port()) == (other.ip().to_canonical(), other.port())
 }
 
 /// Returns whether the next packet will probably fail in the same way.

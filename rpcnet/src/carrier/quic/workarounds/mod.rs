@@ -72,6 +72,7 @@
 //!
 //! | Behaviour of s2n-quic | Workaround | Test or cause |
 //! |---|---|---|
+//! | The event for a dropped datagram has no address | `LastSource` in `foreign_resets.rs` | `receive_datagram` in `transport/endpoint/mod.rs` |
 //! | A server cannot stop accepting connections | `on_connection_attempt` in `admission.rs` | `Server` in `quic/server.rs` |
 //! | Neither a sent close frame nor a closed socket is reported | `CLOSE_GRACE` in `carrier/mod.rs` | `close` in `quic/connection/handle.rs`; `Server` in `quic/server.rs`; `Client` in `quic/client.rs` |
 //! | A connection closes for three probe timeouts, including their backoff | `SocketCloser` in `client.rs` | `current_pto`, `close` in `transport/connection/connection_impl.rs` |
