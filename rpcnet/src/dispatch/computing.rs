@@ -25,7 +25,7 @@ use tokio::{
 
 use super::{
     backlog::{Backlog, TimeLimit},
-    spare_threads::{POLLS_MAX, SpareThreads, Stage, ThreadPermit},
+    spare_threads::{MethodThreads, POLLS_MAX, Stage, ThreadPermit},
 };
 use crate::{
     limits::{STARTS_PER_THREAD, Share},
@@ -38,9 +38,7 @@ pub(super) struct Cores {
     workers: usize,
     /// The places of each peer in the queue. They are few, so that other peers get their turn.
     places: Mutex<HashMap<(PeerKey, Stage), Weak<Semaphore>>>,
-    spare_threads: Arc<SpareThreads>,
-    /// One thread beside those, so that the blocked handlers of other methods cannot stop this one.
-    own_thread: Arc<Semaphore>,
+    spare_threads: MethodThreads,
     /// One permit for each further poll that may begin.
     queue: Arc<Semaphore>,
     backlog: Backlog,
@@ -79,8 +77,7 @@ impl Cores {
         Arc::new(Self {
             workers,
             places: Mutex::default(),
-            spare_threads: SpareThreads::of(runtime),
-            own_thread: Arc::new(Semaphore::new(1)),
+            spare_threads: MethodThreads::new(runtime),
             queue: Arc::new(Semaphore::new(workers)),
             backlog: Backlog::default(),
             polls: Mutex::new(Polls { threads: Vec::new(), blocked: 0, permits: workers, limit: workers }),
@@ -118,11 +115,7 @@ impl Cores {
 
     /// Waits for a thread for a poll that may block.
     pub(super) async fn acquire_thread(&self, stage: Stage) -> ThreadPermit {
-        tokio::select! {
-            biased;
-            permit = self.spare_threads.acquire(stage) => permit,
-            permit = self.spare_threads.acquire_reserved(&self.own_thread) => permit,
-        }
+        self.spare_threads.acquire(stage).await
     }
 
     fn places_of(&self, peer: PeerKey, stage: Stage) -> Arc<Semaphore> {

@@ -26,6 +26,7 @@ mod spare_threads;
 mod start;
 mod streaming_handler;
 mod tasks;
+mod thread_budget;
 
 use std::sync::{
     Arc,

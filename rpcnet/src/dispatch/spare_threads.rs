@@ -15,11 +15,11 @@ use tokio::{
     task::block_in_place,
 };
 
+use super::thread_budget::{SharedThread, ThreadBudget, ThreadShare};
+
 /// The budget of one runtime. The semaphores are never closed.
-pub(super) struct SpareThreads {
-    /// One permit for each first poll, which needs one of `polls` too.
-    first_polls: Arc<Semaphore>,
-    polls: Arc<Semaphore>,
+struct SpareThreads {
+    polls: Arc<ThreadBudget>,
     overdue_polls: Arc<Semaphore>,
     reserve: Arc<Semaphore>,
     running: Arc<Running>,
@@ -36,21 +36,72 @@ pub(super) enum Stage {
 }
 
 /// The permission to occupy a thread.
-pub(super) struct ThreadPermit {
-    _poll: Option<OwnedSemaphorePermit>,
-    /// The permit of a narrower limit.
-    _part: Option<OwnedSemaphorePermit>,
+pub(super) enum ThreadPermit {
+    Shared { _thread: SharedThread },
+    Reserved { _thread: Option<OwnedSemaphorePermit>, _of_method: Option<OwnedSemaphorePermit> },
+    Overdue { _thread: Option<OwnedSemaphorePermit> },
 }
 
-impl ThreadPermit {
-    async fn acquire(permits: &Arc<Semaphore>) -> Self {
-        Self { _poll: Arc::clone(permits).acquire_owned().await.ok(), _part: None }
+/// The access of one method to the spare threads.
+pub(super) struct MethodThreads {
+    all: Arc<SpareThreads>,
+    first_polls: Arc<ThreadShare>,
+    later_polls: Arc<ThreadShare>,
+    /// One thread of the reserve, so that the blocked handlers of other methods cannot stop this one.
+    reserved: Arc<Semaphore>,
+}
+
+impl MethodThreads {
+    /// Creates the access to the threads of `runtime`, which must be multi-threaded.
+    pub(super) fn new(runtime: &Handle) -> Self {
+        let all = SpareThreads::of(runtime);
+        let first_polls = ThreadShare::new(&all.polls, FIRST_POLLS_WEIGHT);
+        let later_polls = ThreadShare::new(&all.polls, LATER_POLLS_WEIGHT);
+        Self { all, first_polls, later_polls, reserved: Arc::new(Semaphore::new(1)) }
     }
+
+    /// Waits for a thread for a poll that may block.
+    pub(super) async fn acquire(&self, stage: Stage) -> ThreadPermit {
+        let share = match stage {
+            Stage::Starting => &self.first_polls,
+            Stage::Continuing => &self.later_polls,
+        };
+        let reserved = async {
+            let _of_method = acquire(&self.reserved).await;
+            ThreadPermit::Reserved { _thread: acquire(&self.all.reserve).await, _of_method }
+        };
+        tokio::select! {
+            biased;
+            _thread = share.acquire() => ThreadPermit::Shared { _thread },
+            permit = reserved => permit,
+        }
+    }
+
+    /// Waits for a thread for a handler that has waited long, and for which the blocked ones may be waiting.
+    pub(super) async fn acquire_overdue(&self) -> ThreadPermit {
+        tokio::select! {
+            biased;
+            _thread = self.later_polls.acquire() => ThreadPermit::Shared { _thread },
+            _thread = acquire(&self.all.overdue_polls) => ThreadPermit::Overdue { _thread },
+        }
+    }
+
+    /// Passes the other tasks of this thread to a new worker, and runs `work`.
+    pub(super) fn run<T>(&self, work: impl FnOnce() -> T) -> T {
+        // During a shutdown, the thread stays a worker, for which the runtime waits.
+        let Some(_poll) = self.all.running.begin() else { return work() };
+        // `block_on` restores tokio's cooperative budget, without which a handler might never yield.
+        block_in_place(|| Handle::current().block_on(async { work() }))
+    }
+}
+
+async fn acquire(permits: &Arc<Semaphore>) -> Option<OwnedSemaphorePermit> {
+    Arc::clone(permits).acquire_owned().await.ok()
 }
 
 impl SpareThreads {
     /// Returns the budget of `runtime`, which must be multi-threaded.
-    pub(super) fn of(runtime: &Handle) -> Arc<Self> {
+    fn of(runtime: &Handle) -> Arc<Self> {
         static ALL: Mutex<Vec<(runtime::Id, Weak<SpareThreads>)>> = Mutex::new(Vec::new());
         let mut all = ALL.lock();
         all.retain(|(_, threads)| threads.strong_count() > 0);
@@ -70,40 +121,8 @@ impl SpareThreads {
             let _delay = delay;
             let _ = dropped.await;
         });
-        let [first_polls, polls, overdue_polls, reserve] =
-            [FIRST_POLLS_MAX, POLLS_MAX, OVERDUE_POLLS_MAX, RESERVE].map(|permits| Arc::new(Semaphore::new(permits)));
-        Self { first_polls, polls, overdue_polls, reserve, running, _alive: alive }
-    }
-
-    pub(super) async fn acquire(&self, stage: Stage) -> ThreadPermit {
-        let first_poll = match stage {
-            Stage::Starting => Arc::clone(&self.first_polls).acquire_owned().await.ok(),
-            Stage::Continuing => None,
-        };
-        ThreadPermit { _part: first_poll, ..ThreadPermit::acquire(&self.polls).await }
-    }
-
-    /// Waits for a thread of the reserve, of which a method may use as many as `of_method` has permits.
-    pub(super) async fn acquire_reserved(&self, of_method: &Arc<Semaphore>) -> ThreadPermit {
-        let part = Arc::clone(of_method).acquire_owned().await.ok();
-        ThreadPermit { _part: part, ..ThreadPermit::acquire(&self.reserve).await }
-    }
-
-    /// Waits for a thread for a handler that has waited long, and for which the blocked ones may be waiting.
-    pub(super) async fn acquire_overdue(&self) -> ThreadPermit {
-        tokio::select! {
-            biased;
-            permit = self.acquire(Stage::Continuing) => permit,
-            permit = ThreadPermit::acquire(&self.overdue_polls) => permit,
-        }
-    }
-
-    /// Passes the other tasks of this thread to a new worker, and runs `work`.
-    pub(super) fn run<T>(&self, work: impl FnOnce() -> T) -> T {
-        // During a shutdown, the thread stays a worker, for which the runtime waits.
-        let Some(_poll) = self.running.begin() else { return work() };
-        // `block_on` restores tokio's cooperative budget, without which a handler might never yield.
-        block_in_place(|| Handle::current().block_on(async { work() }))
+        let [overdue_polls, reserve] = [OVERDUE_POLLS_MAX, RESERVE].map(|permits| Arc::new(Semaphore::new(permits)));
+        Self { polls: ThreadBudget::new(POLLS_MAX), overdue_polls, reserve, running, _alive: alive }
     }
 }
 
@@ -160,8 +179,10 @@ pub(super) const POLLS_MAX: usize = 448;
 const OVERDUE_POLLS_MAX: usize = 32;
 const RESERVE: usize = 24;
 
-/// The most first polls among them. The other permits remain for the handlers that these may be waiting for.
-const FIRST_POLLS_MAX: usize = POLLS_MAX / 2;
+/// A method's first polls leave half of the free threads, also for the handlers that they may be waiting for. Its later
+/// polls leave an eighth.
+const FIRST_POLLS_WEIGHT: usize = 1;
+const LATER_POLLS_WEIGHT: usize = 7;
 
 /// The wait has a limit, because a handler may be blocked on a timer or a task, which only the shutdown ends.
 const SHUTDOWN_DELAY_MAX: Duration = Duration::from_secs(10);

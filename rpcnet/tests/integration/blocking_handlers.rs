@@ -11,7 +11,7 @@ use futures::future::{BoxFuture, try_join_all};
 use rpcnet::{ServerConfigBuilder, prelude::*};
 use tokio::{
     runtime::Handle,
-    sync::{Mutex, Notify, Semaphore, SetOnce},
+    sync::{Mutex, Notify, Semaphore, SetOnce, watch},
     task::{self, LocalSet, block_in_place, yield_now},
 };
 
@@ -114,6 +114,57 @@ async fn server_answers_while_more_handlers_block_than_the_runtime_has_threads()
     assert_eq!(answer.kind(), ErrorKind::UnknownMethod);
     steps.may_end.set(()).expect("set once");
     calls.await.expect("no panic").expect("all calls complete");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn method_with_a_stalled_database_leaves_threads_for_another_one() {
+    const STALLED_CALLS: u32 = 500;
+    const HEALTHY_CALLS: usize = 20;
+    #[derive(Default)]
+    struct Database {
+        started: watch::Sender<u32>,
+        blocked: watch::Sender<u32>,
+        is_back: std::sync::OnceLock<()>,
+    }
+    // A handler blocks in its first poll, or in a later one.
+    for (waits_first, blocked_min) in [(false, 224), (true, 392)] {
+        let database = Arc::<Database>::default();
+        let stalled = Arc::clone(&database);
+        let report = move |_| {
+            let database = Arc::clone(&stalled);
+            async move {
+                // This keeps the polls of the method long.
+                thread::sleep(Duration::from_millis(5));
+                database.started.send_modify(|started| *started += 1);
+                if waits_first {
+                    database.started.subscribe().wait_for(|started| *started == STALLED_CALLS).await.expect("open");
+                    yield_now().await;
+                }
+                database.blocked.send_modify(|blocked| *blocked += 1);
+                block_in_place(|| database.is_back.wait());
+                Ok("")
+            }
+        };
+        let all = Arc::new(Barrier::new(HEALTHY_CALLS));
+        let checkout = move |_| {
+            let all = Arc::clone(&all);
+            async move { Ok(block_in_place(|| all.wait().is_leader().to_string())) }
+        };
+        let application = Application::with_workers(WORKERS);
+        let server = Server::builder(development().build().expect("valid"));
+        let server = application.start(server.register("report", report).register("checkout", checkout)).await;
+        let client = common::raw_client(&server).await;
+        let reports = try_join_all((0..STALLED_CALLS).map(|_| client.call("report", "")));
+        let checkouts = async {
+            database.blocked.subscribe().wait_for(|blocked| *blocked >= blocked_min).await.expect("open");
+            let checkouts = try_join_all((0..HEALTHY_CALLS).map(|_| client.call("checkout", ""))).await;
+            database.is_back.set(()).expect("set once");
+            checkouts
+        };
+        let (reports, checkouts) = tokio::join!(reports, checkouts);
+        checkouts.expect("all checkouts run at once");
+        reports.expect("all reports complete");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
