@@ -28,7 +28,7 @@ pub mod dynamic {
 pub mod connection {
     pub use crate::{
         client::{
-            Attempts, Change, Established, HedgePermits, History, Owner, State, StateMachine, keep_connected,
+            Answers, Attempts, Change, Established, HedgePermits, History, Owner, State, StateMachine, keep_connected,
         },
         session::calling::{Connection, ConnectionHealth, LoadListener, ResponseFuture, silent_error},
     };

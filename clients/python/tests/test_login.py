@@ -469,3 +469,14 @@ async def test_worker_renews_a_refused_connection(tmp_path, login):
         await server.accept(ADA)
         await worker.ready()
         assert first.request_count == 1
+
+
+async def test_reconnection_logs_in_once_although_the_hook_is_slow(tmp_path, monkeypatch):
+    async with connected(tmp_path, ADA) as (server, client, _):
+        monkeypatch.setattr("rpcnet._reconnect._HEDGE_DELAY", 0.01)
+        reconnecting = asyncio.create_task(client.reconnect())
+        peer = await server.hellos.get()
+        await asyncio.sleep(0.7)
+        assert server.hellos.empty()
+        peer.write(CONTROL, ADA)
+        await reconnecting

@@ -62,6 +62,7 @@ export class Connector {
   #latestFailed = 0; // The highest number of an attempt that has failed.
   #attemptDuration = 0; // Of the last successful attempt, including a slow function for the URL or the headers.
   #handshake = 0; // The part of it that `HandshakeMax` permits.
+  #fastestAttempt?: number; // Unlike an outage, a slow hook is a part of each attempt.
   #pause?: Pause & { since: number; factor: number };
   #pauseTimer?: Timer;
   #error?: RpcError; // Why there is no connection.
@@ -158,13 +159,16 @@ export class Connector {
   /** Returns the time after which an attempt without an answer is joined by another one. */
   get #overlapTime(): number {
     const wanted = Math.min(Limit.overlap, this.#settings.backoffMax);
-    return Math.max(wanted, Limit.overlapMin, this.#answerTime(this.#handshake));
+    const expected = Math.max(this.#handshake, this.#fastestAttempt ?? 0);
+    return Math.max(wanted, Limit.overlapMin, this.#answerTime(expected));
   }
 
   /** Starts the next attempt when it is due. */
   #schedule(): void {
     clearTimeout(this.#pauseTimer);
     if (!this.#lifecycle.needsConnection || this.#challenger) return;
+    // Another attempt would run the server's authentication hook again.
+    if ([...this.#attempts.keys()].some((attempt) => attempt.mux.peer)) return;
     const demand = this.#waiters.size > 0 ? Demand.urgent : this.#events.demand();
     if (demand === Demand.none) return;
     const isFirst = this.started === 1 && !this.#settings.waitForReady;
@@ -215,6 +219,8 @@ export class Connector {
     if (error) this.#connections.delete(connection);
     if (this.isClosed) {
       if (this.#connections.size === 0) this.#events.onClosed();
+    } else if (startedAt !== undefined && !error && !connection.caller) {
+      this.#onAnswered(connection);
     } else if (startedAt !== undefined) {
       this.#attempts.delete(connection);
       if (error) this.#onFailed(connection, error);
@@ -240,10 +246,15 @@ export class Connector {
     this.#report(error);
   }
 
+  #onAnswered(connection: Connection): void {
+    for (const other of this.#attempts.keys()) if (other !== connection) this.#discard(other);
+  }
+
   #onGreeted(connection: Connection, startedAt: number): void {
     const now = performance.now();
     const roundTrip = now - (connection.helloSentAt ?? startedAt);
     this.#attemptDuration = now - startedAt;
+    this.#fastestAttempt = Math.min(this.#attemptDuration, this.#fastestAttempt ?? Infinity);
     this.#handshake = Math.min(this.#attemptDuration, HandshakeMax.work + HandshakeMax.roundTrips * roundTrip);
     this.#cancelAttempts();
     if (!this.#current) return this.#adopt(connection);

@@ -64,6 +64,8 @@ export class LoginServer extends EventEmitter {
   cookie;
   /** The owner that streams name at their start. */
   owner;
+  /** The authentication hook. If it is set, the hello waits for it. */
+  hook;
   peers = [];
   requests = [];
   #server = new WebSocketServer({ host: "127.0.0.1", port: 0 });
@@ -99,7 +101,7 @@ export class LoginServer extends EventEmitter {
     if (cookie === NO_ANSWER) return;
     if (cookie === DOWN) return socket.close();
     peer.send(PARAMETERS);
-    socket.once("message", () => peer.greet());
+    socket.once("message", () => (this.hook ? this.hook().then(() => peer.greet()) : peer.greet()));
     socket.on("message", (record) => this.#receive(peer, record));
   }
 

@@ -2,6 +2,7 @@
 
 import { execFile } from "node:child_process";
 import { once } from "node:events";
+import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 
 import { codec, createClient, Method } from "rpcnet";
@@ -248,4 +249,23 @@ export async function a_call_that_waits_for_its_metadata_keeps_its_owner() {
   await client.reconnect();
   metadata.resolve({});
   await fails(waiting, "unauthenticated", "no");
+}
+
+export async function a_reconnection_logs_in_once_although_the_hook_is_slow() {
+  const { server, client } = await start("ada", { reconnectBackoff: [1, 10] });
+  const isLoggingIn = event();
+  const mayEnd = event();
+  server.hook = () => {
+    isLoggingIn.resolve();
+    return mayEnd;
+  };
+  client.reconnect();
+  await isLoggingIn;
+  // This lets attempts arrive that have started before the answer.
+  await sleep(300);
+  const peers = server.peers.length;
+  await sleep(700);
+  equal(server.peers.length, peers);
+  mayEnd.resolve();
+  equal(await me(client), "ada");
 }

@@ -102,3 +102,13 @@ export async function attempts_overlap_before_the_first_connection(settings) {
   host.answer = () => urls.shift() ?? host.url;
   await host.call({ timeout: 10_000 });
 }
+
+export async function attempts_do_not_overlap_within_the_time_that_each_one_has_needed(settings) {
+  if (!platform.isNode) return;
+  const SLOW_LOGIN = 600;
+  const host = await hostFor(settings, {});
+  host.answer = () => new Promise((resolve) => setTimeout(resolve, SLOW_LOGIN, host.url));
+  await host.call();
+  const { real } = await intervalOfAttempts(host, watchTimers(), 2);
+  ensure(real > 1.5 * SLOW_LOGIN, `the attempts are ${real} ms apart`);
+}

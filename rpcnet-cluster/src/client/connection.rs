@@ -6,8 +6,8 @@ use parking_lot::Mutex;
 use rpcnet::{
     __internal::{
         connection::{
-            Attempts, Change, Connection, Established, HedgePermits, History, LoadListener, Owner, State, StateMachine,
-            keep_connected,
+            Answers, Attempts, Change, Connection, Established, HedgePermits, History, LoadListener, Owner, State,
+            StateMachine, keep_connected,
         },
         timing::{Backoff, LogLimit, Pause},
     },
@@ -262,7 +262,7 @@ impl Owner for Connector {
         sleep(pause).await;
     }
 
-    async fn dial(&mut self, history: History) -> Result<Established, RpcError> {
+    async fn dial(&mut self, history: History, answers: &Answers) -> Result<Established, RpcError> {
         if !self.endpoint.owns_connections() {
             // The worker dials in again, and the source reports it as another endpoint.
             return pending().await;
@@ -270,7 +270,8 @@ impl Owner for Connector {
         let target = &self.endpoint.target;
         let attempts =
             if self.is_unverified(history) { Attempts::One } else { Attempts::Few(self.hedge_permits.clone()) };
-        let dialed = Connection::connect(target, &self.config, Arc::clone(&self.listener) as _, history, attempts);
+        let listener = Arc::clone(&self.listener);
+        let dialed = Connection::connect(target, &self.config, listener, history, attempts, answers);
         let established = match self.connect_timeout {
             Some(limit) => timeout(limit, dialed).await.map_err(|_| super::unreachable(target, limit))??,
             None => dialed.await?,

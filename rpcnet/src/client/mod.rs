@@ -30,7 +30,7 @@ use crate::{
     sys::runtime::{AbortHandle, Instant, spawn, timeout},
 };
 use connect::{ATTEMPTS, Preferred, connect, is_permanent, timed_out};
-pub use connect::{Attempts, HedgePermits};
+pub use connect::{Answers, Attempts, HedgePermits};
 use offer::{Offer, Services};
 pub(crate) use reconnect::FirstConnection;
 pub use reconnect::{
@@ -199,7 +199,9 @@ impl Client {
     ) -> Result<Self, RpcError> {
         if !config.wait_for_ready() {
             let offered = Services::config(host.as_deref(), &config);
-            let first = connect(&target, &offered, &LoadReports::default(), Preferred::Quic.into()).await?;
+            let first =
+                connect(&target, &offered, &LoadReports::default(), Preferred::Quic.into(), &Answers::default())
+                    .await?;
             return Ok(Self::start(target, config, host, ATTEMPTS, FirstConnection::Open(first)));
         }
         // The server may not have started yet.

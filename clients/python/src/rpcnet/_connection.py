@@ -91,11 +91,15 @@ class Connection:
         self._has_go_away = False
         self.mux.on_close.append(self.retire)
 
-    async def greet(self) -> None:
-        """Exchanges the hellos, reads the login, and opens the lane."""
+    async def greet(self, on_answer: Callable[[], None]) -> None:
+        """Exchanges the hellos, reads the login, and opens the lane.
+
+        Calls `on_answer` once the server has answered, which it does before it authenticates the connection.
+        """
         bytes_max = self.config.max_message_size
         serves = bool(self.session.host.handlers)
         self._control = await self.mux.open()
+        on_answer()
         self._control.write(wire.CONTROL + wire.hello(0, bytes_max, serves, wire.WANTS_SCHEMAS))
         sent_at = monotonic()
         _, hello = await Reader(self._control).read(wire.HELLO)

@@ -37,15 +37,23 @@ def is_refusal(error: RpcError) -> bool:
 
 
 class Dial:
-    """An attempt to connect, which can be run once."""
+    """An attempt to connect, which can be run once. It calls `on_change` when `is_answered` may have changed."""
 
-    def __init__(self, target: Target, config: Config, new_connection: Callable[[], Connection]) -> None:
+    def __init__(
+        self, target: Target, config: Config, new_connection: Callable[[], Connection], on_change: Callable[[], None]
+    ) -> None:
         self._target = target
         self._config = config
         self._new_connection = new_connection
+        self._on_change = on_change
+        self._answered: set[Connection] = set()
         self._opened: list[Connection] = []
         self._errors: list[RpcError] = []
         self._changed = Signal()
+
+    def is_answered(self) -> bool:
+        """Returns whether a server works on a connection. Another one would run its authentication hook again."""
+        return bool(self._answered)
 
     async def run(self) -> Connection:
         """Returns an open connection. Raises `RpcError` at the connect timeout, or if all addresses have failed."""
@@ -82,6 +90,7 @@ class Dial:
             for route in routes:
                 opening = group.create_task(self._open(route))
                 await asyncio.wait([opening], timeout=_ADDRESS_DELAY)
+                await self._changed.until(lambda: self._opened or not self._answered)
                 if self._opened:
                     return
 
@@ -99,7 +108,7 @@ class Dial:
         connection = self._new_connection()
         try:
             await self._connect(route, connection)
-            await connection.greet()
+            await connection.greet(lambda: self._on_answer(connection))
         except (OSError, ValueError) as error:
             self._errors.append(explain(error))
         except RpcError as error:
@@ -111,6 +120,13 @@ class Dial:
         finally:
             if connection not in self._opened:
                 connection.abandon()
+                self._answered.discard(connection)
+                self._changed.set()
+                self._on_change()
+
+    def _on_answer(self, connection: Connection) -> None:
+        self._answered.add(connection)
+        self._on_change()
 
     async def _connect(self, route: _Route, connection: Connection) -> None:
         loop = asyncio.get_running_loop()

@@ -46,10 +46,12 @@ class Reconnector:
         self._changed = Signal()
         self._task: asyncio.Task[None] | None = None
         self._attempts: list[asyncio.Task[None]] = []
+        self._dials: dict[asyncio.Task[None], Dial] = {}  # Of the attempts in progress.
         self._attempts_started = 0
         self._newest_failed = 0  # The number of an attempt, counted from 1.
         self._handshake = 0.0
         self._attempt_duration = 0.0  # Of the last success. Unlike `_handshake`, it includes a slow lookup or proxy.
+        self._fastest_attempt: float | None = None  # Unlike an outage, a slow hook is a part of each attempt.
         self._waiting_calls = 0
 
     def usable(self) -> Connection | None:
@@ -145,6 +147,7 @@ class Reconnector:
         paused_since = monotonic()
         while not self.usable():
             await self._pause(paused_since)
+            await self._changed.until(lambda: self.usable() or not self._answered_attempt())
             if self.usable():
                 return
             started_at = monotonic()
@@ -165,21 +168,38 @@ class Reconnector:
             # The oldest one stays, because on a slow link it is the first to succeed.
             self._attempts.pop(1).cancel()
         self._attempts_started += 1
-        attempt = asyncio.create_task(self._attempt(self._attempts_started))
-        attempt.add_done_callback(lambda _: self._changed.set())
+        dial = Dial(self.target, self.config, self._new_connection, self._on_dial_change)
+        attempt = asyncio.create_task(self._attempt(dial, self._attempts_started))
+        attempt.add_done_callback(self._on_attempt_done)
         self._attempts.append(attempt)
+        self._dials[attempt] = dial
         return attempt
+
+    def _on_attempt_done(self, attempt: asyncio.Task[None]) -> None:
+        del self._dials[attempt]
+        self._changed.set()
+
+    def _answered_attempt(self) -> asyncio.Task[None] | None:
+        running = (attempt for attempt in self._attempts if not attempt.done())
+        return next((attempt for attempt in running if self._dials[attempt].is_answered()), None)
+
+    def _on_dial_change(self) -> None:
+        if answered := self._answered_attempt():
+            self._attempts.remove(answered)
+            self._cancel_attempts()
+            self._attempts = [answered]
+        self._changed.set()
 
     async def _wait_for_answer(self, attempt: asyncio.Task[None]) -> None:
         # The duration of a handshake is unknown at first.
         is_first = self._attempts_started == 1 and not self.config.wait_for_ready
-        patience = None if is_first else max(_HEDGE_DELAY, 2 * self._handshake)
+        patience = None if is_first else max(_HEDGE_DELAY, 2 * self._handshake, 2 * (self._fastest_attempt or 0))
         await wait(self._changed.until(lambda: attempt.done() or self.usable()), patience)
 
-    async def _attempt(self, number: int) -> None:
+    async def _attempt(self, dial: Dial, number: int) -> None:
         started_at = monotonic()
         try:
-            connection = await Dial(self.target, self.config, self._new_connection).run()
+            connection = await dial.run()
         except RpcError as error:
             self._on_failure(number, error)
             return
@@ -195,6 +215,7 @@ class Reconnector:
             raise
         self._handshake = handshake
         self._attempt_duration = duration
+        self._fastest_attempt = min(duration, self._fastest_attempt or duration)
         self._adopt(connection)
 
     def _new_connection(self) -> Connection:

@@ -50,7 +50,10 @@ export class Connection implements MuxEvents, SocketEvents {
   readonly #earlyStreams: Stream[] = []; // The server's streams that have arrived before the adoption.
   readonly #onChange: () => void;
 
-  /** `onChange` is called when the hellos are exchanged, the health changes, or the connection drains or has ended. */
+  /**
+   * `onChange` is called when the server first answers, the hellos are exchanged, the health changes, or the connection
+   * drains or has ended.
+   */
   constructor(
     readonly settings: Settings,
     readonly number: number, // Counts the client's attempts to connect, from 1.
@@ -183,12 +186,14 @@ export class Connection implements MuxEvents, SocketEvents {
 
   onRecord(record: Uint8Array): void {
     const now = performance.now();
+    const wasAnswered = this.mux.peer;
     this.#liveness?.heard(now);
     try {
       this.mux.receive(record, now);
     } catch (error) {
       this.close(error as RpcError, CloseCode.violation);
     }
+    if (!wasAnswered && this.mux.peer && !this.mux.error) this.#onChange();
     this.#checkLiveness(now);
   }
 

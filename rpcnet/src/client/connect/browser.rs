@@ -2,7 +2,7 @@
 
 use std::{future::pending, time::Duration};
 
-use super::{Attempts, Order, start_session, timed_out};
+use super::{Answers, AttemptAnswers, Attempts, Order, start_session, timed_out};
 use crate::{
     ClientConfig, Executed, RpcError, Target,
     carrier::browser,
@@ -22,14 +22,15 @@ pub(in crate::client) async fn connect(
     config: &ClientConfig,
     load_reports: &LoadReports,
     _: Order,
+    answers: &Answers,
 ) -> Result<Established, RpcError> {
     let url = target.url()?;
     let settings = config.settings();
     let started = Instant::now();
     let attempt = async {
         let connected = browser::connect(&url, &settings.connection).await?;
-        start_session(connected, CallingSettings::of_client(settings, Direction::Forward), load_reports, |_| pending())
-            .await
+        let settings = CallingSettings::of_client(settings, Direction::Forward);
+        start_session(connected, settings, load_reports, &AttemptAnswers::new(answers), |_| pending()).await
     };
     let limit = settings.connect_timeout;
     let connected = timeout(limit, attempt).await.map_err(|_| timed_out(target, limit))?;

@@ -5,13 +5,13 @@ use std::{future::ready, sync::Arc, time::Duration};
 use futures::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use tokio::sync::Semaphore;
 
-use super::{Order, Overlap, connect};
+use super::{Answers, Order, Overlap, connect};
 use crate::{
     ClientConfig, RpcError, Target,
     carrier::CLOSING_TIME,
     client::{Established, History},
     session::calling::LoadReports,
-    sys::runtime::{sleep, spawn, timeout},
+    sys::runtime::{sleep, spawn},
     timing::backoff::ATTEMPT_INTERVAL,
 };
 
@@ -54,9 +54,11 @@ pub(in crate::client) async fn connect_hedged(
     load_reports: &LoadReports,
     history: History,
     attempts: &Attempts,
+    answers: &Answers,
 ) -> Result<Established, RpcError> {
-    let attempt = |overlap| connect(target, config, load_reports, Order { preferred: history.preferred(), overlap });
-    let two_handshakes = 2 * history.handshake.unwrap_or_default();
+    let order = |overlap| Order { preferred: history.preferred(), overlap };
+    let attempt = |overlap| connect(target, config, load_reports, order(overlap), answers);
+    let two_handshakes = 2 * history.expected_attempt_time();
     let (interval, overlap) = match attempts {
         Attempts::One => return attempt(Overlap::AfterHeadStart).await,
         // The silent connection has one of the server's two sockets.
@@ -66,33 +68,43 @@ pub(in crate::client) async fn connect_hedged(
     };
     let (_, pause_max) = config.settings().reconnect_backoff;
     let interval_min = SECOND_ATTEMPT_DELAY.max(two_handshakes);
+    let usual_interval = interval.max(interval_min);
     let interval = interval.min(pause_max).max(interval_min);
-    let later = async {
-        sleep(if history.has_connected() { interval_min } else { interval }).await;
+    let series = |delay, interval| async move {
+        sleep(delay).await;
         let attempt = || Box::pin(attempt(Overlap::AfterHeadStart));
         match attempts {
-            Attempts::Few(permits) => one_at_a_time(attempt, interval, permits).await,
-            Attempts::One | Attempts::Many => overlapping(attempt, interval).await,
+            Attempts::Few(permits) => one_at_a_time(attempt, interval, permits, answers).await,
+            Attempts::One | Attempts::Many => overlapping(attempt, interval, answers).await,
         }
     };
+    // A short backoff leaves an attempt little time, and nothing shows yet how long a handshake takes.
+    let needs_patience = !history.has_connected() && interval < usual_interval;
     // The first attempt may take the whole connect timeout. The time limit of later attempts is too short for a slow
     // network, an overloaded server, or a host name whose first addresses do not respond.
     tokio::select! {
         biased;
         ended = attempt(overlap) => ended,
-        ended = later => ended,
+        ended = series(if history.has_connected() { interval_min } else { interval }, interval) => ended,
+        ended = series(usual_interval, usual_interval), if needs_patience => ended,
     }
 }
 
 /// Repeats an attempt until one ends within `limit`. Each waits for one of the `permits`.
-async fn one_at_a_time<F: Future>(attempt: impl Fn() -> F, limit: Duration, permits: &HedgePermits) -> F::Output {
+async fn one_at_a_time<F: Future>(
+    attempt: impl Fn() -> F,
+    limit: Duration,
+    permits: &HedgePermits,
+    answers: &Answers,
+) -> F::Output {
     loop {
+        answers.none().await;
         // The semaphore is never closed.
         let permit = Arc::new(Arc::clone(&permits.0).acquire_owned().await);
         // An attempt that is cancelled early keeps its socket for this time, so it must keep its permit, too.
         let kept = Arc::clone(&permit);
         let keeper = spawn(sleep(CLOSING_TIME).map(|()| drop(kept)));
-        if let Ok(ended) = timeout(limit, attempt()).await {
+        if let Some(ended) = unless_unanswered(limit, answers, attempt()).await {
             keeper.abort();
             return ended;
         }
@@ -100,14 +112,23 @@ async fn one_at_a_time<F: Future>(attempt: impl Fn() -> F, limit: Duration, perm
 }
 
 /// Starts an attempt in each `interval`, until one ends before it is replaced.
-async fn overlapping<F: Future>(attempt: impl Fn() -> F, interval: Duration) -> F::Output {
+async fn overlapping<F: Future>(attempt: impl Fn() -> F, interval: Duration, answers: &Answers) -> F::Output {
     let mut running = FuturesUnordered::new();
     loop {
-        running.push(timeout(OVERLAPPING_MAX * interval, attempt()));
-        let mut in_time = running.by_ref().filter_map(|ended| ready(ended.ok()));
-        if let Ok(Some(ended)) = timeout(interval, in_time.next()).await {
+        running.push(unless_unanswered(OVERLAPPING_MAX * interval, answers, attempt()));
+        let mut in_time = running.by_ref().filter_map(ready);
+        if let Some(Some(ended)) = unless_unanswered(interval, answers, in_time.next()).await {
             return ended;
         }
+    }
+}
+
+/// Runs a future for `limit`, and beyond that while the server answers on a connection.
+async fn unless_unanswered<F: Future>(limit: Duration, answers: &Answers, future: F) -> Option<F::Output> {
+    tokio::select! {
+        biased;
+        output = future => Some(output),
+        () = sleep(limit).then(|()| answers.none()) => None,
     }
 }
 

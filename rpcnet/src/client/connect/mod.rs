@@ -1,5 +1,6 @@
 //! Connects to a server.
 
+mod answers;
 #[cfg(tcp)]
 mod fallback;
 #[cfg(not(browser))]
@@ -17,6 +18,8 @@ use crate::{
     session::calling::{CallPermits, CallingSettings, Connection, LoadListener, LoadReports},
     target::TargetRoute,
 };
+pub use answers::Answers;
+use answers::AttemptAnswers;
 pub(super) use hedged::connect_hedged;
 pub use hedged::{Attempts, HedgePermits};
 pub(super) use sockets::{ATTEMPTS, OPEN_DELAY_MAX, connect};
@@ -33,8 +36,9 @@ impl Connection {
         listener: Arc<dyn LoadListener>,
         history: History,
         attempts: Attempts,
+        answers: &Answers,
     ) -> Result<Established, RpcError> {
-        connect_hedged(target, config, &LoadReports::new(listener), history, &attempts).await
+        connect_hedged(target, config, &LoadReports::new(listener), history, &attempts, answers).await
     }
 }
 
@@ -43,6 +47,7 @@ async fn start_session<W: Future<Output = RpcError> + Send + 'static>(
     (carrier, acceptor): Connected,
     settings: CallingSettings,
     load_reports: &LoadReports,
+    answers: &AttemptAnswers<'_>,
     watch: impl FnOnce(Arc<CallPermits>) -> W,
 ) -> Result<Arc<Connection>, RpcError> {
     let open = || Connection::open((Arc::clone(&carrier), acceptor), settings, load_reports, watch);
@@ -53,6 +58,7 @@ async fn start_session<W: Future<Output = RpcError> + Send + 'static>(
             if error.kind() == ErrorKind::Truncated { error.by_refusal() } else { error }
         }),
         error = carrier.peer_gone() => Err(error),
+        never = answers.count_while_heard(&carrier) => match never {},
     }
 }
 

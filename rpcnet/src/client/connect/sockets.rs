@@ -7,7 +7,7 @@ use tokio::time::{Instant, timeout};
 
 #[cfg(feature = "tcp")]
 use super::fallback;
-use super::{Attempts, Order, happy_eyeballs::connect_to_first, no_response, start_session};
+use super::{Answers, AttemptAnswers, Attempts, Order, happy_eyeballs::connect_to_first, no_response, start_session};
 use crate::{
     ClientConfig, ErrorKind, Executed, RpcError, Target,
     carrier::{
@@ -31,10 +31,12 @@ pub(in crate::client) async fn connect(
     config: &ClientConfig,
     load_reports: &LoadReports,
     order: Order,
+    answers: &Answers,
 ) -> Result<Established, RpcError> {
     let limit = config.settings().connect_timeout;
     let started = Instant::now();
-    let attempt = ConnectAttempt { target, config, load_reports, order, race: Mutex::default() };
+    let answers = AttemptAnswers::new(answers);
+    let attempt = ConnectAttempt { target, config, load_reports, order, answers, race: Mutex::default() };
     let mut failures = Vec::new();
     let connected = timeout(limit, attempt.connect_to_any(&mut failures)).await;
     let is_silent = connected.is_err() && failures.is_empty();
@@ -62,6 +64,7 @@ struct ConnectAttempt<'a> {
     load_reports: &'a LoadReports,
     #[cfg_attr(not(feature = "tcp"), expect(dead_code, reason = "QUIC is the only carrier"))]
     order: Order,
+    answers: AttemptAnswers<'a>,
     race: Mutex<RaceFailures>,
 }
 
@@ -90,12 +93,12 @@ impl ConnectAttempt<'_> {
         let settings = self.config.settings();
         let name = &settings.transport.server_name.clone().unwrap_or_else(|| self.target.server_name());
         settings.transport.certificates.check().await;
-        let quic = || async { self.open(quic::connect(addr, name, config).await?, name).await };
+        let quic = || async { self.open(self.answers.dial(|| quic::connect(addr, name, config)).await?, name).await };
         #[cfg(feature = "tcp")]
         {
             let route = self.target.route();
-            let stream =
-                async { self.open(crate::carrier::connect_stream(route, addr, name, config).await?, name).await };
+            let dial = || crate::carrier::connect_stream(route, addr, name, config);
+            let stream = async { self.open(self.answers.dial(dial).await?, name).await };
             if *route != crate::target::TargetRoute::Any {
                 return stream.await;
             } else if settings.transport.has_tcp_fallback && !settings.connection.is_simulated() {
@@ -115,8 +118,8 @@ impl ConnectAttempt<'_> {
             false => Direction::Forward,
         };
         let watch = |permits| watch_certificates(settings, server_name, chain, permits);
-        start_session((carrier, acceptor), CallingSettings::of_client(settings, direction), self.load_reports, watch)
-            .await
+        let calling = CallingSettings::of_client(settings, direction);
+        start_session((carrier, acceptor), calling, self.load_reports, &self.answers, watch).await
     }
 
     #[cfg(feature = "tcp")]

@@ -5,7 +5,7 @@ use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
 use super::machine::{Event, State, StateMachine};
 use crate::{
     Carrier, RpcError,
-    client::connect::Preferred,
+    client::connect::{Answers, Preferred},
     session::calling::{Connection, silent_error},
     sys::{
         SCHEDULING_DELAY_MAX,
@@ -36,7 +36,9 @@ impl Established {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct History {
     /// The [usual duration](Established::usual_handshake) of the last handshake.
-    pub(in crate::client) handshake: Option<Duration>,
+    handshake: Option<Duration>,
+    /// The whole duration of the fastest attempt. Unlike a wait for the server, a slow hook is a part of each attempt.
+    fastest_attempt: Option<Duration>,
     /// The whole duration of the last successful attempt, which may include a slow lookup or proxy.
     pub(super) attempt_time: Duration,
     /// The number of consecutive QUIC connections that have become silent, and were not heard again.
@@ -49,6 +51,11 @@ impl History {
     /// Returns whether there has been a connection.
     pub fn has_connected(&self) -> bool {
         self.handshake.is_some()
+    }
+
+    /// Returns how long an attempt should take if the server is available.
+    pub(in crate::client) fn expected_attempt_time(&self) -> Duration {
+        self.handshake.max(self.fastest_attempt).unwrap_or_default()
     }
 
     /// Returns the carrier that gets a head start. Some firewalls pass a QUIC handshake, and drop the rest of the flow.
@@ -79,7 +86,11 @@ pub trait Owner: Send {
     fn pause(&mut self, pause: Pause, history: History) -> impl Future<Output = ()> + Send;
 
     /// Makes one attempt.
-    fn dial(&mut self, history: History) -> impl Future<Output = Result<Established, RpcError>> + Send;
+    fn dial(
+        &mut self,
+        history: History,
+        answers: &Answers,
+    ) -> impl Future<Output = Result<Established, RpcError>> + Send;
 
     /// Applies a change.
     fn on_change(&mut self, change: Change) -> impl Future<Output = ()> + Send;
@@ -94,7 +105,7 @@ pub async fn keep_connected(owner: impl Owner, machine: StateMachine, first: Opt
         let established = match next {
             Some(established) => established,
             // Attempts are boxed, because they are large, and most clients are connected.
-            None => Box::pin(driver.connect()).await,
+            None => Box::pin(driver.connect(&Answers::default())).await,
         };
         next = driver.follow(established).await;
     }
@@ -108,12 +119,12 @@ struct Driver<O> {
 
 impl<O: Owner> Driver<O> {
     /// Makes attempts until one succeeds.
-    async fn connect(&mut self) -> Established {
+    async fn connect(&mut self, answers: &Answers) -> Established {
         self.history.has_silent_connection = self.machine.state() == State::Silent;
         let mut pause = self.machine.pause(Instant::now(), random());
         loop {
             self.owner.pause(pause, self.history).await;
-            let error = match self.owner.dial(self.history).await {
+            let error = match self.owner.dial(self.history, answers).await {
                 Ok(established) => return established,
                 Err(error) => error,
             };
@@ -130,6 +141,7 @@ impl<O: Owner> Driver<O> {
     async fn follow(&mut self, established: Established) -> Option<Established> {
         self.history.handshake = Some(established.usual_handshake());
         self.history.attempt_time = established.handshake;
+        self.history.fastest_attempt = self.history.fastest_attempt.into_iter().chain([established.handshake]).min();
         let connection = established.connection;
         let health = Arc::clone(connection.health());
         let carrier = connection.carrier();
@@ -153,12 +165,20 @@ impl<O: Owner> Driver<O> {
                 if carrier == Carrier::Quic { self.history.silent_over_quic + 1 } else { 0 };
             self.machine.on(Event::Silent, Instant::now());
             self.owner.on_change(Change::Silent(Arc::clone(&connection))).await;
+            let answers = Answers::default();
+            let mut connecting = Box::pin(self.connect(&answers));
             let next = tokio::select! {
                 biased;
-                reason = &mut drained => break reason,
+                // A restarted server resets the old connection while it authenticates the new one.
+                reason = &mut drained => tokio::select! {
+                    biased;
+                    () = answers.none() => break reason,
+                    next = &mut connecting => return Some(next),
+                },
                 () = health.heard() => None,
-                next = Box::pin(self.connect()) => Some(next),
+                next = &mut connecting => Some(next),
             };
+            drop(connecting);
             if let Some(next) = next {
                 // A peer that was paused answers on both connections.
                 health.probe();

@@ -9,7 +9,7 @@ use super::{
 use crate::{
     ClientConfig, ErrorKind, RpcError, Target,
     client::{
-        connect::{Attempts, connect_hedged},
+        connect::{Answers, Attempts, connect_hedged},
         offer::Services,
     },
     session::calling::{LoadReports, tasks_dropped},
@@ -133,11 +133,11 @@ impl Owner for &mut ReconnectTask {
         }
     }
 
-    async fn dial(&mut self, history: History) -> Result<Established, RpcError> {
+    async fn dial(&mut self, history: History, answers: &Answers) -> Result<Established, RpcError> {
         self.attempted_at = Instant::now();
         self.managed.record_handshake(history.attempt_time);
         let config = Services::config(self.services.as_ref().map(|services| &*services.host), &self.config);
-        connect_hedged(&self.target, &config, &LoadReports::default(), history, &self.attempts).await
+        connect_hedged(&self.target, &config, &LoadReports::default(), history, &self.attempts, answers).await
     }
 
     async fn on_change(&mut self, change: Change) {

@@ -1,15 +1,15 @@
-//! Tests QUIC connections on a path with a round trip of 100 ms and no limit on the rate.
+//! Tests QUIC connections on a path with a long round trip and no limit on the rate.
 
 use std::{net::Ipv4Addr, time::Duration};
 
 use rpcnet::{Client, ClientConfig, ClientConfigBuilder, Identity, Server, ServerConfig, prelude::*};
 use simulation_tests::{BuildSeeded, first_seed};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use turmoil::Builder;
 
 #[test]
 fn stream_fills_a_window_above_the_default() {
-    simulate(async |config| {
+    simulate(ROUND_TRIP, async |config| {
         let config = config.with_stream_window_size(WINDOW_BYTES).build()?;
         let client = Client::connect((SERVER, PORT), config).await?;
         let mut stream = client.call_server_streaming("download", "").await?;
@@ -27,11 +27,28 @@ fn stream_fills_a_window_above_the_default() {
     });
 }
 
+#[test]
+fn short_backoff_does_not_delay_the_first_connection() {
+    const BACKOFF_MAX: Duration = Duration::from_millis(50);
+    simulate(4 * ROUND_TRIP, async |config| {
+        turmoil::partition("client", SERVER);
+        let config = config.with_reconnect_backoff(BACKOFF_MAX, BACKOFF_MAX).with_wait_for_ready(true).build()?;
+        let connecting = tokio::spawn(Client::connect((SERVER, PORT), config));
+        // The first attempt sends packets after 1, 3 and 7 s.
+        sleep(Duration::from_millis(3_500)).await;
+        turmoil::repair("client", SERVER);
+        let repaired = Instant::now();
+        connecting.await??;
+        assert!(repaired.elapsed() < Duration::from_secs(2), "{:?}", repaired.elapsed());
+        Ok(())
+    });
+}
+
 /// Runs `client` beside a server whose method `download` streams without end.
-fn simulate(client: impl AsyncFnOnce(ClientConfigBuilder) -> turmoil::Result + 'static) {
+fn simulate(round_trip: Duration, client: impl AsyncFnOnce(ClientConfigBuilder) -> turmoil::Result + 'static) {
     let mut sim = Builder::new()
-        .min_message_latency(ROUND_TRIP / 2)
-        .max_message_latency(ROUND_TRIP / 2)
+        .min_message_latency(round_trip / 2)
+        .max_message_latency(round_trip / 2)
         .udp_capacity(PACKETS_IN_FLIGHT_MAX)
         .build_seeded(first_seed());
     let identity = Identity::self_signed([SERVER]).expect("an identity");

@@ -6,6 +6,7 @@ mod dial_in;
 mod directors;
 mod forward;
 mod joining;
+mod logins;
 mod long_path;
 mod nodes;
 mod outages;
