@@ -49,8 +49,9 @@ pub(super) fn lost_by(call: &StreamingCall, snapshot: &Snapshot) -> Vec<PastVisi
 /// Checks that a stream may start on one more worker after it has lost `lost`.
 pub(super) fn check(lost: &[PastVisit], attempts_max: u32) -> Result<(), RpcError> {
     let repeats = matches!(lost, [.., previous, last] if are_alike(previous.lasted, last.lasted));
-    let losses_max = losses_max(attempts_max) + if repeats { 0 } else { UNLIKE_LOSSES };
-    if lost.len() < losses_max {
+    let losses: usize = lost.iter().map(|visit| 1 + visit.earlier_losses).sum();
+    let losses_max = losses_max(attempts_max);
+    if lost.len() < losses_max || (!repeats && losses < losses_max + UNLIKE_LOSSES) {
         return Ok(());
     }
     let message = format!("the stream has lost {} workers without progress", lost.len());
@@ -138,10 +139,39 @@ const STREAM_ATTEMPTS_MIN: u32 = 3;
 const DEVIATION_DIVISOR: u32 = 4;
 const DETECTION_TIME: Duration = Duration::from_secs(1);
 
-/// The number of further workers that a stream may lose if its calls last for different times.
+/// The number of further losses that a stream may have if its calls last for different times.
 const UNLIKE_LOSSES: usize = 2;
 
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 
 /// The pause is at most the remaining time divided by this number.
 const TIME_LEFT_DIVISOR: u32 = 4;
+
+#[cfg(test)]
+mod tests {
+    use rpcnet::__internal::channel::StreamingCall;
+    use tokio::time::advance;
+
+    use super::*;
+
+    /// Returns the number of crashes after which a stream ends, if its calls last for 1 s and 4 s in turn.
+    async fn crashes(workers: u64) -> Option<u64> {
+        let call = StreamingCall::raw("tokens", Duration::from_secs(1));
+        for crash in 1..20 {
+            call.record_visit(crash % workers, || Fate::Broken);
+            advance(Duration::from_secs(1 + 3 * (crash % 2))).await;
+            if check(&broken_by(&call), STREAM_ATTEMPTS_MIN).is_err() {
+                return Some(crash);
+            }
+        }
+        None
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn fifth_loss_ends_a_stream_in_a_small_pool_too() {
+        for workers in [3, 4, 8] {
+            assert_eq!(crashes(workers).await, Some(5), "{workers} workers");
+        }
+        assert_eq!(crashes(2).await, None, "this looks like a bad link");
+    }
+}

@@ -33,21 +33,32 @@ pub struct PastVisit {
     pub fate: Fate,
     pub lasted: Duration,
     pub ended_at: Instant,
+    /// How often an earlier connection to this worker has broken during the stream.
+    pub earlier_losses: usize,
 }
 
 struct Visit {
     worker: u64,
     began_at: Instant,
     ended_at: Option<Instant>,
+    earlier_losses: usize,
     /// Is evaluated for each further attempt, because a stream can move before the reason is known.
     fate: Box<dyn Fn() -> Fate + Send>,
 }
 
 impl Visits {
-    /// Records an attempt. A worker counts once, because one that keeps failing may only have a bad link.
+    /// Records an attempt. A worker has one visit, because one that keeps failing may only have a bad link.
     pub(crate) fn add(&mut self, worker: u64, fate: impl Fn() -> Fate + Send + 'static) {
+        let earlier = self.recent.iter().find(|visit| visit.worker == worker);
+        let earlier_losses = earlier.map_or(0, |it| it.earlier_losses + usize::from((it.fate)() == Fate::Broken));
         self.recent.retain(|visit| visit.worker != worker && (visit.fate)() != Fate::Drained);
-        self.recent.push(Visit { worker, began_at: Instant::now(), ended_at: None, fate: Box::new(fate) });
+        self.recent.push(Visit {
+            worker,
+            began_at: Instant::now(),
+            ended_at: None,
+            earlier_losses,
+            fate: Box::new(fate),
+        });
     }
 
     /// Forgets a worker that has not run the stream.
@@ -69,21 +80,28 @@ impl Visits {
 
     /// Forgets all workers except for the current one.
     pub(crate) fn on_progress(&mut self) {
-        self.recent.drain(..self.recent.len().saturating_sub(1));
-        self.used_excuses = 0;
+        self.forget_before(self.recent.len().saturating_sub(1));
     }
 
     /// Returns the visits, the oldest first. They count as ended from now on.
     pub(crate) fn past(&mut self) -> Vec<PastVisit> {
         let end = |visit: &mut Visit| {
             let ended_at = *visit.ended_at.get_or_insert_with(Instant::now);
-            PastVisit { worker: visit.worker, fate: (visit.fate)(), lasted: ended_at - visit.began_at, ended_at }
+            let Visit { worker, earlier_losses, .. } = *visit;
+            PastVisit { worker, fate: (visit.fate)(), lasted: ended_at - visit.began_at, ended_at, earlier_losses }
         };
-        let mut past: Vec<_> = self.recent.iter_mut().map(end).collect();
-        let Some(distant) = past.iter().rposition(|visit| visit.lasted >= FAR_APART) else { return past };
+        if let Some(distant) = self.recent.iter_mut().map(end).rposition(|visit| visit.lasted >= FAR_APART) {
+            self.forget_before(distant);
+        }
+        self.recent.iter_mut().map(end).collect()
+    }
+
+    fn forget_before(&mut self, index: usize) {
+        self.recent.drain(..index);
+        if let Some(first) = self.recent.first_mut() {
+            first.earlier_losses = 0;
+        }
         self.used_excuses = 0;
-        self.recent.drain(..distant);
-        past.split_off(distant)
     }
 }
 
