@@ -51,6 +51,8 @@ pub struct PickRequest<'a> {
     pub(crate) tried: &'a TriedWorkers,
     /// The [keys](Worker::key) of workers that can't serve the call.
     pub(crate) excluded: &'a [u64],
+    /// The keys of workers at which such calls fail. They get the call only if no other worker can.
+    pub(crate) shunned: &'a [u64],
     pub(crate) key: Option<u64>,
     /// The state that a worker's breaker must have reached before the call may probe the worker:
     /// [`BreakerState::ProbeDue`] or [`BreakerState::ProbeOverdue`].
@@ -60,7 +62,14 @@ pub struct PickRequest<'a> {
 impl<'a> PickRequest<'a> {
     /// Creates a request to pick a worker for the first attempt of a call.
     pub fn new(now: Time) -> PickRequest<'static> {
-        PickRequest { now, tried: &NO_WORKERS, excluded: &[], key: None, probes_from: BreakerState::ProbeDue }
+        PickRequest {
+            now,
+            tried: &NO_WORKERS,
+            excluded: &[],
+            shunned: &[],
+            key: None,
+            probes_from: BreakerState::ProbeDue,
+        }
     }
 
     /// Avoids workers that earlier attempts of the call have tried, unless there are no others.
@@ -77,6 +86,18 @@ impl<'a> PickRequest<'a> {
         'a: 'b,
     {
         PickRequest { excluded, ..self }
+    }
+
+    /// Prefers other workers to those with these [keys](Worker::key).
+    pub(crate) fn with_shunned<'b>(self, shunned: &'b [u64]) -> PickRequest<'b>
+    where
+        'a: 'b,
+    {
+        PickRequest { shunned, ..self }
+    }
+
+    pub(crate) fn shuns(&self, key: u64) -> bool {
+        self.shunned.contains(&key)
     }
 
     /// Returns whether the call has already tried this worker, or the worker can't serve it.

@@ -1,10 +1,14 @@
 //! The circuit breaker of one worker. Opens after many failures, and then lets single calls probe the worker.
 
 use std::{
-    sync::atomic::{AtomicU8, AtomicU64, Ordering},
+    sync::atomic::{AtomicU8, AtomicU32, AtomicU64, Ordering},
     time::Duration,
 };
 
+use super::{
+    latency::{micros_since, ticks},
+    load::decay,
+};
 use crate::membership::Time;
 
 /// A circuit breaker. It opens when five of the worker's last eight calls have failed, and closes with the next success.
@@ -17,6 +21,8 @@ pub(crate) struct Breaker {
     history: AtomicU8,
     /// The number of probes since the history last had no failure.
     probes: AtomicU8,
+    /// The time of the latest failure, in [`ticks`].
+    failed_at: AtomicU32,
     /// The time at which the next probe is due, in microseconds, or 0 if the breaker is closed.
     probe_at_us: AtomicU64,
     /// When the breaker last opened or closed, or the worker was last reconnected.
@@ -49,9 +55,27 @@ impl Breaker {
         self.probe_at_us.load(Ordering::Relaxed) == 0
     }
 
+    /// Returns whether the breaker is closed, and none of the last calls has failed.
+    pub(crate) fn is_healthy(&self) -> bool {
+        self.history.load(Ordering::Relaxed) == 0 && self.is_closed()
+    }
+
     /// Returns whether the worker has failed several of its last calls.
     pub(crate) fn sees_failures(&self) -> bool {
         self.history.load(Ordering::Relaxed).count_ones() >= SEVERAL_FAILURES
+    }
+
+    /// Returns the failures among the last calls. They fade with time, so that a worker without calls gets one again.
+    #[inline]
+    pub(crate) fn recent_failures(&self, now: Time) -> f32 {
+        let history = self.history.load(Ordering::Relaxed);
+        if history == 0 {
+            return 0.0;
+        }
+        let age_us = micros_since(self.failed_at.load(Ordering::Relaxed), now);
+        let failures = history.count_ones() as f32 * decay(age_us / FADING_TIME.as_micros() as f32);
+        // A remainder would make the worker lose every tie.
+        if failures < FAILURES_MIN { 0.0 } else { failures }
     }
 
     /// Claims the probe that is due, and schedules the next one. Returns `false` if another call was faster.
@@ -84,8 +108,7 @@ impl Breaker {
     /// Records the success of a call that began at `began`. Returns whether this has closed the breaker.
     pub(crate) fn on_success(&self, began: Time, now: Time) -> bool {
         // Nothing is written for a worker that never fails.
-        let is_healthy = self.history.load(Ordering::Relaxed) == 0 && self.is_closed();
-        if is_healthy || !self.is_current(began) {
+        if self.is_healthy() || !self.is_current(began) {
             return false;
         }
         let earlier = self.history.update(Ordering::Relaxed, Ordering::Relaxed, |history| history << 1);
@@ -104,6 +127,7 @@ impl Breaker {
         if !self.is_current(began) {
             return;
         }
+        self.failed_at.store(ticks(now), Ordering::Relaxed);
         let add_failure = |history: u8| (history << 1) | 1;
         let earlier = self.history.update(Ordering::Relaxed, Ordering::Relaxed, add_failure);
         if add_failure(earlier).count_ones() < FAILURES_TO_OPEN {
@@ -122,6 +146,30 @@ impl Breaker {
     }
 }
 
+/// The failures that the breakers of several workers see.
+#[derive(Default)]
+pub(crate) struct FailureCensus {
+    failing: usize,
+    failing_and_closed: usize,
+}
+
+impl FailureCensus {
+    pub(crate) fn add(&mut self, breaker: &Breaker) {
+        self.failing += usize::from(breaker.sees_failures());
+        self.failing_and_closed += usize::from(breaker.sees_failures() && breaker.is_closed());
+    }
+
+    /// Returns whether most of the `workers` see failures, which then follow the callers or have a common cause.
+    pub(crate) fn are_common(&self, workers: usize) -> bool {
+        2 * self.failing > workers
+    }
+
+    /// Returns whether the open breakers may be wrong. Bad calls that one keeps away fail at the next worker.
+    pub(crate) fn casts_doubt(&self, workers: usize) -> bool {
+        self.are_common(workers) || self.failing_and_closed > 0
+    }
+}
+
 fn pause_after(probes: u8) -> Duration {
     PAUSE_MIN.saturating_mul(2_u32.saturating_pow(probes.into())).min(PAUSE_MAX)
 }
@@ -129,6 +177,10 @@ fn pause_after(probes: u8) -> Duration {
 /// Numbers of failures among the last eight calls.
 const FAILURES_TO_OPEN: u32 = 5;
 const SEVERAL_FAILURES: u32 = 2;
+
+/// The time constant with which failures fade, and the remainder that counts as none.
+const FADING_TIME: Duration = Duration::from_secs(3);
+const FAILURES_MIN: f32 = 0.25;
 
 /// The range of the pauses between probes.
 const PAUSE_MIN: Duration = Duration::from_millis(250);

@@ -4,8 +4,9 @@ use std::{fmt, sync::Arc};
 
 use super::{
     balancer::{Balancer, PickRequest},
-    breaker::BreakerState,
+    breaker::{Breaker, BreakerState, FailureCensus},
     cursor::Cursor,
+    method_breakers::CallKind,
     pool_health::PoolHealth,
     pool_state::{PoolAverages, PoolState},
     random::below,
@@ -136,10 +137,40 @@ impl Candidates {
     /// carry the load ("panic mode" in Finagle and Envoy). Draining workers are eligible only if there are no others.
     ///
     /// A suspected worker counts as healthy if it has responded to a call of this process in the last second. Circuit
-    /// breakers are ignored while more than half of the workers have failed two of their last eight calls.
+    /// breakers are ignored while more than half of the workers have failed two of their last eight calls. A
+    /// [`ClusterClient`](crate::ClusterClient) also has such a breaker for each method of a worker.
     pub fn is_eligible(&self, worker: &Worker, request: &PickRequest<'_>) -> bool {
         worker.health(self.pool_health.breakers(), request.now) <= self.pool_health.accepted()
             && !request.avoids(worker)
+            && !request.shuns(worker.key())
+    }
+
+    /// Returns the keys of the workers whose breaker for such calls is open, and does not permit this one as a probe.
+    #[inline]
+    pub(crate) fn shunned_for(&self, kind: CallKind, request: &PickRequest<'_>) -> Vec<u64> {
+        self.pool_health.refresh(self, request.now);
+        if self.pool_health.broken_methods.may_contain(kind) {
+            self.compare_breakers(kind, request)
+        } else {
+            Vec::new()
+        }
+    }
+
+    /// Applies the rules for the breakers of workers to those of one kind of calls.
+    #[cold]
+    fn compare_breakers(&self, kind: CallKind, request: &PickRequest<'_>) -> Vec<u64> {
+        let mut census = FailureCensus::default();
+        for candidate in &self.entries {
+            candidate.stats.methods.with(kind, |breaker| census.add(breaker));
+        }
+        let keeps_away = |breaker: &Breaker| {
+            if census.casts_doubt(self.len()) {
+                breaker.shorten_pause(request.now);
+            }
+            !census.are_common(self.len()) && !breaker.is_closed() && breaker.state(request.now) < request.probes_from
+        };
+        let shunned = self.entries.iter().filter(|it| it.stats.methods.with(kind, keeps_away) == Some(true));
+        shunned.map(|candidate| candidate.key).collect()
     }
 
     /// Returns whether a pick could probe a worker whose breaker is open.
@@ -164,6 +195,7 @@ impl Candidates {
     pub(crate) fn admits(&self, index: usize, request: &PickRequest<'_>) -> bool {
         let candidate = &self.entries[index];
         candidate.is_accepted(&self.pool_health, request.now)
+            && !request.shuns(candidate.key)
             && (request.tried.is_empty() && request.excluded.is_empty() || !request.avoids(&self.workers[index]))
     }
 
@@ -224,7 +256,9 @@ impl Candidates {
         let rotated = self.workers[start..].iter().chain(&self.workers[..start]);
         let refuses = |worker: &Worker| worker.stats().share_after_refusal(request.now) < 1.0;
         let breakers = self.pool_health.breakers();
-        rotated.min_by_key(|worker| (request.avoids(worker), worker.health(breakers, request.now), refuses(worker)))
+        rotated.min_by_key(|worker| {
+            (request.avoids(worker), worker.health(breakers, request.now), request.shuns(worker.key()), refuses(worker))
+        })
     }
 
     /// Finds a worker that this call may probe, because its breaker is due for a probe, and claims the probe.

@@ -1,5 +1,5 @@
 //! Load balancing: chooses the worker for each call, and tracks failures. This module performs no IO, reads no clock
-//! and takes no lock.
+//! and takes no lock, except for calls of a method that has recently failed.
 //!
 //! A [`WorkerTracker`] holds the statistics of each worker that a source reports as [`WorkerInfo`]. [`Candidates`] are
 //! the [`Worker`]s that match a filter, prepared once. Each call [picks](Candidates::pick_or_fallback) one of them with
@@ -38,6 +38,7 @@ mod least_loaded;
 mod load;
 mod load_shedder;
 mod load_tag;
+mod method_breakers;
 mod outlier;
 mod pool_health;
 mod pool_state;
@@ -65,6 +66,7 @@ pub(crate) use hedging::HedgePermit;
 pub use hedging::Hedging;
 pub use load::LoadReport;
 pub use load_shedder::LoadShedder;
+pub(crate) use method_breakers::CallKind;
 pub use outlier::OutlierDetector;
 pub use random::affinity_key;
 pub use retry_budget::RetryBudget;

@@ -6,9 +6,10 @@ use std::{
 };
 
 use super::{
-    breaker::{Breaker, BreakerState},
+    breaker::{BreakerState, FailureCensus},
     candidates::{Candidate, Candidates},
     load::limited,
+    method_breakers::KindFilter,
     worker_stats::{Breakers, HealthLevel},
 };
 use crate::membership::Time;
@@ -30,6 +31,8 @@ pub(crate) struct PoolHealth {
     /// The average number of calls from other clients at a worker, as `f32`. Each [`Candidates`] has its own average,
     /// so that a hostile worker can only affect the services that it offers.
     others: AtomicU32,
+    /// The kinds of calls whose breaker is open at some worker.
+    pub(crate) broken_methods: KindFilter,
 }
 
 impl PoolHealth {
@@ -46,6 +49,7 @@ impl PoolHealth {
         }
         candidates.pool().advance_time(now);
         self.compare_failures(candidates, now);
+        self.broken_methods.set_to_union(candidates.entries().iter().map(|candidate| &candidate.stats.methods.open));
         let breakers = self.breakers();
         let mut counts = [0usize; 4];
         let mut due = false;
@@ -72,11 +76,10 @@ impl PoolHealth {
     /// Doubts the open breakers if other workers see failures too.
     fn compare_failures(&self, candidates: &Candidates, now: Time) {
         let breakers = candidates.entries().iter().map(|candidate| &candidate.stats.breaker);
-        let mut failing = breakers.clone().filter(|breaker| breaker.sees_failures());
-        let are_common = 2 * failing.clone().count() > candidates.len();
-        self.failures_are_common.store(are_common, Ordering::Relaxed);
-        // Bad calls that an open breaker keeps away fail at the next worker.
-        if are_common || failing.any(Breaker::is_closed) {
+        let mut census = FailureCensus::default();
+        breakers.clone().for_each(|breaker| census.add(breaker));
+        self.failures_are_common.store(census.are_common(candidates.len()), Ordering::Relaxed);
+        if census.casts_doubt(candidates.len()) {
             breakers.for_each(|breaker| breaker.shorten_pause(now));
         }
     }

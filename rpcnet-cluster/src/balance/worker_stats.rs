@@ -15,6 +15,7 @@ use super::{
     call::CallOutcome,
     latency::{LatencyEwma, RISE_MAX, ticks, wrapping_age},
     load::{AverageLoad, LoadReport, ReportedLoad},
+    method_breakers::MethodBreakers,
     pool_state::{PoolAverages, PoolState},
     quick_errors::QuickErrors,
 };
@@ -62,6 +63,7 @@ pub(crate) struct WorkerStats {
     /// The average of the worker's load reports, used for the pool's average. Picks read only the last report,
     /// `reported`.
     average_load: AverageLoad,
+    pub(crate) methods: MethodBreakers,
 }
 
 // The fields that every call writes fill the first cache line.
@@ -121,6 +123,7 @@ impl WorkerStats {
             unreachable: AtomicBool::new(false),
             assignments: Assignments::default(),
             average_load: AverageLoad::default(),
+            methods: MethodBreakers::default(),
         }
     }
 
@@ -262,6 +265,7 @@ impl WorkerStats {
     pub(crate) fn on_reconnect(&self, now: Time) {
         self.latency.reset();
         self.breaker.on_reconnect(now);
+        self.methods.clear();
     }
 
     /// Records the number of calls from other clients, which the worker reported with a response.
@@ -352,19 +356,25 @@ impl WorkerStats {
         self.in_flight() as f32 + self.assignments.get(now)
     }
 
+    /// Counts each recent failure like a call in flight. So an unreliable worker gets calls only while the others are
+    /// busy, and the failures of one caller add at most a few calls to their queues.
+    fn own_load_with_failures(&self, now: Time) -> f32 {
+        self.own_load(now) + self.breaker.recent_failures(now)
+    }
+
     /// Returns the number of calls at the worker: calls from this process, plus the last reported number of calls from
     /// other clients, weighted by the age of the report.
     pub(crate) fn load(&self, now: Time) -> f32 {
         self.own_load(now) + self.reported.others(now)
     }
 
-    /// Returns the [load](Self::load) with the calls that have ended quickly with an error.
+    /// Returns the [load](Self::load) with the recent failures, and the calls that have ended quickly with an error.
     pub(crate) fn load_with_errors(&self, now: Time, averages: impl FnOnce() -> PoolAverages) -> f32 {
         let usual = || {
             let averages = averages();
             (averages.latency_us, averages.others_if_unreported)
         };
-        self.own_load(now) + self.quick_errors.add_to(self.reported.others(now), now, usual)
+        self.own_load_with_failures(now) + self.quick_errors.add_to(self.reported.others(now), now, usual)
     }
 
     /// Returns the factors of the expected latency of a new call. The first is the peak EWMA in microseconds, and the
@@ -373,7 +383,7 @@ impl WorkerStats {
         let latency = damp(self.latency.get(now, averages.latency_us), averages.latency_us);
         let others = self.reported.expected_others(now, averages);
         let others = self.quick_errors.add_to(others, now, || (averages.latency_us, averages.others_if_unreported));
-        (latency.max(1.0), self.own_load(now) + others)
+        (latency.max(1.0), self.own_load_with_failures(now) + others)
     }
 }
 

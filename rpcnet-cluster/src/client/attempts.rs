@@ -20,7 +20,7 @@ use super::{
     worker_group::{Availability, Group, Picked, Snapshot},
 };
 use crate::{
-    balance::{BorrowedCall, CallOutcome, HedgePermit, Hedging, PickRequest, TriedWorkers, Worker},
+    balance::{BorrowedCall, CallKind, CallOutcome, HedgePermit, Hedging, PickRequest, TriedWorkers, Worker},
     membership::Time,
 };
 
@@ -33,6 +33,9 @@ pub(super) struct Attempts<'a> {
     pub(super) method_id: u64,
     /// Identifies both the method and the client's version of the service. See `UnaryCall::version_id`.
     pub(super) version_id: u64,
+    pub(super) kind: CallKind,
+    /// The keys of the workers at which such calls fail, as of the last pick.
+    pub(super) shunned: Vec<u64>,
     /// Whether the call is safe to retry even if its handler may already have run.
     pub(super) may_repeat: bool,
     pub(super) state: RetryState,
@@ -49,6 +52,7 @@ pub(super) struct Attempt<'a> {
     group: &'a Group,
     method: &'a str,
     version_id: u64,
+    kind: CallKind,
     worker: &'a Worker,
     timed: Option<BorrowedCall<'a>>,
     number: u32,
@@ -65,6 +69,7 @@ impl<'a> Attempts<'a> {
     pub(super) fn new(
         channel: &'a ClusterChannel,
         (method, method_id, version_id): (&'a str, u64, u64),
+        kind: CallKind,
         may_repeat: bool,
         instant: Instant,
     ) -> Result<Self, RpcError> {
@@ -77,6 +82,8 @@ impl<'a> Attempts<'a> {
             method,
             method_id,
             version_id,
+            kind,
+            shunned: Vec::new(),
             may_repeat,
             state: RetryState::default(),
             next: None,
@@ -96,6 +103,7 @@ impl<'a> Attempts<'a> {
     pub(super) fn request<'s>(&'s self, snapshot: &'s Snapshot) -> PickRequest<'s> {
         let excluded = snapshot.workers_without(self.version_id);
         let request = PickRequest::new(self.now).with_tried(self.state.tried()).with_excluded(excluded);
+        let request = request.with_shunned(&self.shunned);
         // Calls that are safe to retry get the first chance to probe a failed worker.
         if self.may_repeat { request } else { request.avoid_probes() }
     }
@@ -127,7 +135,9 @@ impl<'a> Attempts<'a> {
         let group = self.group;
         let method = self.method;
         let version_id = self.version_id;
-        Attempt { shared, group, method, version_id, worker, timed, number, hedge, error_class: None }
+        let kind = self.kind;
+        worker.stats().methods.on_call(kind, self.now);
+        Attempt { shared, group, method, version_id, kind, worker, timed, number, hedge, error_class: None }
     }
 
     /// Removes the last attempt, because it was not sent.
@@ -247,6 +257,7 @@ impl Attempt<'_> {
             AttemptResult::Responded => timed.answered_at(),
             _ => self.shared.now(),
         };
+        result.record_for_method(self.worker, self.kind, began, now, outcome);
         if result.is_by_interceptor() || result.was_late_by_itself(self.worker, began, now) {
             // Discards the measured time, which says nothing about the worker.
             drop(timed);
@@ -321,8 +332,19 @@ mod tests {
         let group = &*group;
         let method = "";
         let version_id = 0;
-        let attempt =
-            Attempt { error_class: None, shared, group, method, version_id, worker, timed, number: 1, hedge: false };
+        let kind = CallKind::new(0, Duration::ZERO);
+        let attempt = Attempt {
+            error_class: None,
+            shared,
+            group,
+            method,
+            version_id,
+            kind,
+            worker,
+            timed,
+            number: 1,
+            hedge: false,
+        };
         attempt.finish(Err(error), false);
         let stats = worker.stats();
         assert_eq!((stats.in_flight(), stats.latency.get(Time::ZERO, 0.0)), (0, 1.0));

@@ -197,6 +197,7 @@ impl ClusterChannel {
             return Some((next, Some(admitted)));
         }
         let snapshot = attempts.group.snapshot();
+        attempts.shunned = snapshot.candidates().shunned_for(attempts.kind, &attempts.request(&snapshot));
         let request = attempts.request(&snapshot);
         let mut picked = self.pick_from(&snapshot, request)?;
         if snapshot.has_better_than(&picked, attempts.method_id, &request) {

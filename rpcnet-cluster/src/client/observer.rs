@@ -4,7 +4,11 @@ use std::time::Duration;
 
 use rpcnet::{ErrorKind, Executed, RpcError};
 
-use crate::{NodeId, balance::Worker, membership::Time};
+use crate::{
+    NodeId,
+    balance::{CallKind, CallOutcome, Worker},
+    membership::Time,
+};
 
 /// Observes the attempts and workers of a [`ClusterClient`](crate::ClusterClient), for metrics, logs or a dashboard.
 ///
@@ -74,10 +78,30 @@ impl AttemptResult<'_> {
     /// Returns whether the attempt missed its deadline for a reason of its own: most calls would have missed it, or the
     /// worker has answered a later call.
     pub(super) fn was_late_by_itself(&self, worker: &Worker, began: Time, now: Time) -> bool {
-        let stats = worker.stats();
-        let had_too_little_time = || (now.since(began).as_micros() as f32) < stats.pool.median.get();
         matches!(self, Self::Failed(error) if error.kind() == ErrorKind::DeadlineExceeded)
-            && (had_too_little_time() || stats.has_overtaken(began, now))
+            && (was_shorter_than_most(worker, began, now) || worker.stats().has_overtaken(began, now))
+    }
+
+    /// Passes the outcome to the worker's breaker for such calls.
+    #[inline]
+    pub(super) fn record_for_method(
+        &self,
+        worker: &Worker,
+        kind: CallKind,
+        began: Time,
+        now: Time,
+        outcome: CallOutcome,
+    ) {
+        let stats = worker.stats();
+        // A caller with a timer of its own cancels a call that hangs.
+        let has_hung = || !was_shorter_than_most(worker, began, now) && stats.has_overtaken(began, now);
+        match outcome {
+            _ if self.is_by_interceptor() => {}
+            CallOutcome::Success | CallOutcome::ErrorResponse => stats.methods.on_success(kind, began, now),
+            CallOutcome::Failure => stats.methods.on_failure(kind, began, now),
+            CallOutcome::Cancelled if has_hung() => stats.methods.on_failure(kind, began, now),
+            CallOutcome::Cancelled | CallOutcome::Overloaded => {}
+        }
     }
 
     /// Returns whether one of the client's interceptors ended the attempt before it was sent, or after the worker had
@@ -85,6 +109,10 @@ impl AttemptResult<'_> {
     pub(super) fn is_by_interceptor(&self) -> bool {
         matches!(self, Self::Failed(error) if error.is_by_interceptor() && error.executed() != Executed::Maybe)
     }
+}
+
+fn was_shorter_than_most(worker: &Worker, began: Time, now: Time) -> bool {
+    (now.since(began).as_micros() as f32) < worker.stats().pool.median.get()
 }
 
 /// A change of a worker's state.

@@ -19,7 +19,7 @@ use super::{
     shared::Clock,
     worker_group::{Availability, Group, Picked},
 };
-use crate::balance::{PickRequest, TriedWorkers};
+use crate::balance::{CallKind, PickRequest, TriedWorkers};
 
 /// A worker and its permit, or `None` if the call must pick again.
 type Found = Result<Option<(Picked, Permit)>, RpcError>;
@@ -173,6 +173,7 @@ impl ClusterChannel {
             version_id: attempts.version_id,
             is_stream: waiter.is_stream,
             avoided,
+            failing_kind: (!attempts.shunned.is_empty()).then_some(attempts.kind),
             workers,
         };
         let found = group.queue.acquire(key, waiter, |key| key.suppliers(group, self.shared().clock)).await?;
@@ -190,6 +191,8 @@ pub(super) struct LineKey {
     version_id: u64,
     is_stream: bool,
     avoided: Vec<u64>,
+    /// The kind of the calls, if they fail at some workers.
+    failing_kind: Option<CallKind>,
     /// The keys of the only workers to use, if the strategy restricts them.
     workers: Option<Vec<u64>>,
 }
@@ -200,12 +203,16 @@ impl LineKey {
         let tried = TriedWorkers::of_keys(&self.avoided);
         let request = PickRequest::new(clock.now()).with_tried(&tried);
         let request = request.with_excluded(snapshot.workers_without(self.version_id));
+        let shunned =
+            self.failing_kind.map(|kind| snapshot.candidates().shunned_for(kind, &request)).unwrap_or_default();
+        let request = request.with_shunned(&shunned);
         let is_listed = |it: &&Picked| self.workers.as_ref().is_none_or(|keys| keys.contains(&it.worker.key()));
         let listed = snapshot.members().iter().filter(is_listed);
         let able = listed.filter(|it| it.connection.is_open() && !request.avoids(&it.worker));
         let all_lack_workers = able.clone().all(|member| member.lacks_workers(self.method_id));
         let able = able.filter(|member| all_lack_workers || !member.lacks_workers(self.method_id));
         let is_last_resort = !able.clone().any(|member| snapshot.is_eligible(member, &request));
+        let able = able.filter(|member| is_last_resort || !request.shuns(member.worker.key()));
         let supplier = |member: Picked| {
             let snapshot = Arc::clone(&snapshot);
             Supplier::new(Arc::clone(&member.connection), move || {

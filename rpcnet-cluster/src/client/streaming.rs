@@ -23,7 +23,7 @@ use super::{
     worker_group::{Availability, Group, Picked},
 };
 use crate::{
-    balance::{CallGuard, CallOutcome, TimedCall, TriedWorkers, Worker},
+    balance::{CallGuard, CallKind, CallOutcome, TimedCall, TriedWorkers, Worker},
     membership::Time,
 };
 
@@ -37,7 +37,7 @@ impl ClusterChannel {
         let handle = self.handle();
         let group = self.group()?;
         let method = (call.method(), call.method_id(), call.version_id());
-        let mut attempts = Attempts::new(self, method, call.is_repeatable(), Instant::now())?;
+        let mut attempts = Attempts::new(self, method, kind_of(call), call.is_repeatable(), Instant::now())?;
         if call.attempt_count() == 0 {
             attempts.admit()?;
         }
@@ -135,6 +135,7 @@ pub(super) struct StreamTracker {
     name: Arc<str>,
     method: &'static str,
     version_id: u64,
+    kind: CallKind,
     number: u32,
     began: Time,
     /// Whether the response has not begun yet.
@@ -156,6 +157,8 @@ impl StreamTracker {
         let handle = Arc::clone(handle);
         let group = Arc::clone(group);
         let began = handle.shared.now();
+        let kind = kind_of(call);
+        worker.stats().methods.on_call(kind, began);
         let (timed, lasting) = count(worker, began, call.has_single_response());
         let begins_by = if call.has_single_response() { call.deadline() } else { Some(call.start_deadline()) };
         let worker = worker.clone();
@@ -171,6 +174,7 @@ impl StreamTracker {
             name,
             method,
             version_id,
+            kind,
             number,
             began,
             is_starting: true,
@@ -191,6 +195,7 @@ impl StreamTracker {
     fn on_start_or_failure(&mut self, outcome: CallOutcome, result: AttemptResult<'_>) {
         self.is_starting = false;
         let now = self.shared().now();
+        result.record_for_method(&self.worker, self.kind, self.began, now, outcome);
         match self.timed.take() {
             // The caller ended the attempt, so the measured time says nothing about the worker.
             _ if result.is_by_interceptor() || result.was_late_by_itself(&self.worker, self.began, now) => {}
@@ -256,6 +261,10 @@ impl Drop for StreamTracker {
             self.on_start_or_failure(CallOutcome::Cancelled, AttemptResult::Cancelled);
         }
     }
+}
+
+fn kind_of(call: &StreamingCall) -> CallKind {
+    CallKind::new(call.method_id(), call.response_timeout())
 }
 
 /// Counts a new call as in flight. Also measures the time until its response begins, unless the call has a single

@@ -298,6 +298,11 @@ impl StreamingCall {
         self.deadline
     }
 
+    /// Returns the time in which the response must start.
+    pub fn response_timeout(&self) -> Duration {
+        self.response_timeout
+    }
+
     /// Returns the deadline for the start of the response.
     pub fn start_deadline(&self) -> Instant {
         self.start_deadline

@@ -1,6 +1,7 @@
 //! Tests of client and server on a simulated network.
 
 mod black_hole;
+mod broken_method;
 mod bystanders;
 mod dial_in;
 mod directors;
@@ -21,3 +22,4 @@ mod shutdown;
 mod slots;
 mod test_cluster;
 mod tokens;
+mod unreliable_workers;

@@ -1,0 +1,184 @@
+//! One of three workers has lost its database, and still answers from its cache.
+
+use std::{
+    future::pending,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use futures::future::join_all;
+use rpcnet::{ErrorClass, HandlerError, prelude::*, stream};
+use rpcnet_cluster::{ClusterChannel, ServerBuilderExt, TestCluster, TestClusterBuilder};
+use tokio::time::{sleep, timeout};
+
+/// The methods return the name of their worker.
+#[rpcnet::service]
+trait Store {
+    async fn cached(&self) -> String;
+    async fn query(&self) -> Result<String, HandlerError>;
+    async fn scan(&self) -> Result<impl Stream<Item = Result<String, HandlerError>>, HandlerError>;
+    /// Has one slot.
+    async fn train(&self) -> Result<String, HandlerError>;
+    /// Waits for a change, which never happens.
+    async fn poll(&self) {
+        pending().await
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    Hangs,
+    Fails,
+}
+
+struct Worker {
+    name: &'static str,
+    fault: Fault,
+    is_broken: Arc<AtomicBool>,
+}
+
+impl Store for Worker {
+    async fn cached(&self) -> String {
+        sleep(4 * WORK).await;
+        self.name.into()
+    }
+
+    async fn query(&self) -> Result<String, HandlerError> {
+        match self.fault {
+            _ if self.name != BROKEN || !self.is_broken.load(Ordering::Relaxed) => {
+                sleep(WORK).await;
+                Ok(self.name.into())
+            }
+            Fault::Hangs => pending().await,
+            Fault::Fails => Err(HandlerError::new(ErrorClass::Internal, "no database")),
+        }
+    }
+
+    async fn scan(&self) -> Result<impl Stream<Item = Result<String, HandlerError>>, HandlerError> {
+        Ok(stream::iter([Ok(self.query().await?)]))
+    }
+
+    async fn train(&self) -> Result<String, HandlerError> {
+        self.query().await
+    }
+}
+
+fn workers(fault: Fault, is_broken: &Arc<AtomicBool>) -> TestClusterBuilder {
+    [BROKEN, "b", "c"].into_iter().fold(TestCluster::builder(), |cluster, name| {
+        let is_broken = Arc::clone(is_broken);
+        cluster.with_node(name, async move |node| {
+            let worker = Worker { name, fault, is_broken: Arc::clone(&is_broken) };
+            let server = Server::builder(node.server_config().build()?).service(StoreServer::new(worker));
+            let server = server.slots(1, ["Store.train"]);
+            let server =
+                server.enable_cluster(node.cluster_config().with_tag("role", "store").build()?).start().await?;
+            node.serve(&server).await
+        })
+    })
+}
+
+type Client = StoreClient<ClusterChannel>;
+
+/// Returns a client whose workers get calls of their cache all the time.
+async fn busy_client(cluster: &TestCluster) -> Result<Client, RpcError> {
+    let channel = cluster.channel("role=store");
+    channel.wait_for_workers(3).await?;
+    let client = StoreClient::new(channel).with_timeout(TIMEOUT);
+    for client in vec![client.clone(); 18] {
+        tokio::spawn(async move {
+            loop {
+                client.cached().await.expect("the cache works");
+            }
+        });
+    }
+    Ok(client)
+}
+
+/// Starts calls at a steady rate, and returns the worker of each one that succeeds.
+async fn at_steady_rate(count: u32, call: impl AsyncFn() -> Option<String>) -> Vec<Option<String>> {
+    let call = &call;
+    join_all((0..count).map(async |number| {
+        sleep(number * INTERVAL).await;
+        call().await
+    }))
+    .await
+}
+
+fn check(fault: Fault, call: impl AsyncFn(&Client) -> Option<String> + 'static) {
+    let is_broken = Arc::new(AtomicBool::new(true));
+    workers(fault, &is_broken).run(async move |cluster| {
+        let client = busy_client(&cluster).await?;
+        let served = at_steady_rate(200, async || call(&client).await).await;
+        let failed = served.iter().filter(|worker| worker.is_none()).count();
+        // Five failures open the breaker. The others were in flight then, or are its probes.
+        assert!(failed <= 16, "{failed} of 200 calls fail");
+        let cached = at_steady_rate(20, async || client.cached().await.ok()).await;
+        assert!(cached.contains(&Some(BROKEN.into())), "the worker loses its other methods: {cached:?}");
+
+        is_broken.store(false, Ordering::Relaxed);
+        let served = at_steady_rate(250, async || call(&client).await).await;
+        let returned = served[150..].iter().filter(|worker| worker.as_deref() == Some(BROKEN)).count();
+        assert!(returned >= 15, "the worker gets {returned} of 100 calls after its recovery");
+        Ok(())
+    });
+}
+
+#[test]
+fn worker_stops_getting_a_method_that_always_times_out() {
+    check(Fault::Hangs, async |client| client.query().await.ok());
+}
+
+#[test]
+fn worker_stops_getting_a_method_that_always_fails() {
+    check(Fault::Fails, async |client| client.query().await.ok());
+}
+
+#[test]
+fn worker_stops_getting_a_method_whose_callers_give_up() {
+    check(Fault::Hangs, async |client| timeout(TIMEOUT / 2, client.query()).await.ok()?.ok());
+}
+
+#[test]
+fn worker_stops_getting_a_stream_that_never_starts() {
+    check(Fault::Hangs, async |client| client.scan().await.ok()?.next().await?.ok());
+}
+
+#[test]
+fn worker_stops_getting_a_method_with_slots() {
+    check(Fault::Fails, async |client| client.train().await.ok());
+}
+
+#[test]
+fn polls_that_end_by_their_timeout_stay_spread() {
+    workers(Fault::Hangs, &Arc::default()).run(async |cluster| {
+        let client = busy_client(&cluster).await?;
+        let errors = at_steady_rate(300, async || client.poll().await.err().map(|error| error.to_string())).await;
+        for name in [BROKEN, "b", "c"] {
+            let polls = errors.iter().flatten().filter(|error| error.contains(&format!("at {name}:"))).count();
+            assert!(polls >= 60, "{name} gets {polls} of 300 polls: {:?}", errors[0]);
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn short_timeouts_of_one_caller_do_not_move_the_calls_of_another() {
+    workers(Fault::Hangs, &Arc::default()).run(async |cluster| {
+        let _busy = busy_client(&cluster).await?;
+        let client = StoreClient::new(cluster.channel("role=store").with_affinity("ada"));
+        let usual = client.query().await?;
+        let impatient = client.with_timeout(WORK / 4);
+        assert!(join_all((0..8).map(|_| impatient.query())).await.iter().all(Result::is_err));
+        sleep(WORK).await;
+        assert_eq!(client.query().await?, usual);
+        Ok(())
+    });
+}
+
+const BROKEN: &str = "a";
+const WORK: Duration = Duration::from_millis(50);
+const INTERVAL: Duration = Duration::from_millis(60);
+const TIMEOUT: Duration = Duration::from_secs(1);
