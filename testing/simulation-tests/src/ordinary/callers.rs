@@ -19,6 +19,8 @@ pub(super) struct Outcome {
     pub(super) calls: Vec<End>,
     /// The errors that have ended subscriptions.
     pub(super) subscriptions: Vec<String>,
+    /// The most logins at one process of a worker.
+    pub(super) logins_max: u32,
 }
 
 impl Outcome {
@@ -78,6 +80,8 @@ async fn send(client: ShopClient<AnyChannel>, call: Call, setup: Setup) -> Resul
     match (setup, call.method) {
         (Setup::Default, Method::Read) => client.read(call.work).await,
         (Setup::Default, Method::Write) => client.write(call.work).await,
+        (Setup::Default, Method::Report) => client.report(call.work).await,
+        (Setup::Reference, Method::Report) => client.reference_report(call.work).await,
         (Setup::Reference, Method::Read) => client.reference_read(call.work).await,
         (Setup::Reference, Method::Write) => client.reference_write(call.work).await,
     }

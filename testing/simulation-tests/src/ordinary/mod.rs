@@ -11,6 +11,7 @@ mod simulation;
 use std::{fmt, time::Duration};
 
 use callers::Outcome;
+use plan::Disturbance;
 pub use plan::Plan;
 
 /// The mechanisms that a run uses.
@@ -50,6 +51,16 @@ impl Comparison {
         }
         if self.lag_seconds() > LAG_MAX.as_secs_f64() {
             violations.push(format!("calls fail for too long: {self}"));
+        }
+        let due = self.plan.calls.iter().filter(|call| self.plan.is_due(call)).count();
+        if self.default.calls.iter().filter(|end| self.plan.is_due(&end.call)).count() < due {
+            violations.push(format!("a lost poll has not ended: {self}"));
+        }
+        // Beside a connection that is only silent, a client opens another one.
+        let causes_silence =
+            matches!(self.plan.disturbance, Disturbance::SlowNetwork { .. } | Disturbance::Pause { .. });
+        if self.default.logins_max > 1 && !causes_silence {
+            violations.push(format!("a worker has seen {} logins: {self}", self.default.logins_max));
         }
         let ended = self.default.subscriptions.first();
         violations.extend(ended.map(|error| format!("a subscription has ended: {error}")));

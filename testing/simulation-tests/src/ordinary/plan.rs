@@ -38,6 +38,8 @@ pub(super) enum Method {
     /// The idempotent one.
     Read,
     Write,
+    /// The one that can break.
+    Report,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -46,6 +48,10 @@ pub(super) struct Workers {
     pub(super) cores: usize,
     /// The number of calls above which a worker refuses further ones.
     pub(super) calls_max: Option<usize>,
+    /// The duration of the authentication hook, from the disturbance on.
+    pub(super) login: Option<Duration>,
+    /// Whether a restart loses the secret of stateless resets, as one in a new container does.
+    pub(super) loses_state: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -62,12 +68,33 @@ pub(super) struct Call {
 /// A disturbance, which begins at [`DISTURBED_AT`]. `workers` is the number of the workers that it affects.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Disturbance {
-    SlowNetwork { workers: usize, length: Duration },
-    SlowDatabase { workers: usize, length: Duration },
-    Burst { calls: usize },
-    Pause { length: Duration },
-    Reboot { length: Duration },
-    RollingKill { kills: u32, interval: Duration, length: Duration },
+    SlowNetwork {
+        workers: usize,
+        length: Duration,
+    },
+    SlowDatabase {
+        workers: usize,
+        length: Duration,
+    },
+    /// The first worker fails [`Method::Report`], or lets it hang.
+    BrokenMethod {
+        hangs: bool,
+        length: Duration,
+    },
+    Burst {
+        calls: usize,
+    },
+    Pause {
+        length: Duration,
+    },
+    Reboot {
+        length: Duration,
+    },
+    RollingKill {
+        kills: u32,
+        interval: Duration,
+        length: Duration,
+    },
 }
 
 impl Disturbance {
@@ -75,6 +102,7 @@ impl Disturbance {
         let length = match self {
             Self::SlowNetwork { length, .. }
             | Self::SlowDatabase { length, .. }
+            | Self::BrokenMethod { length, .. }
             | Self::Pause { length }
             | Self::Reboot { length } => length,
             Self::Burst { .. } => Duration::ZERO,
@@ -103,8 +131,14 @@ impl Plan {
         let route = [Route::Direct, Route::Balanced, Route::Balanced, Route::Director][random.random_range(0..4)];
         let count = if route == Route::Direct { 1 } else { random.random_range(2..=4) };
         let calls_max = random.random_bool(0.5).then(|| random.random_range(100..150));
-        let workers = Workers { count, cores: random.random_range(2..=4), calls_max };
+        let cores = random.random_range(2..=4);
         let disturbance = Disturbance::random(count, random);
+        // The faults of workers have a generator of their own, so that a seed's application does not depend on them.
+        let faults = &mut StdRng::seed_from_u64(!seed);
+        let login = faults.random_bool(0.5).then(|| millis(200..1_500, faults));
+        let workers = Workers { count, cores, calls_max, login, loses_state: faults.random() };
+        let broken_method = Disturbance::BrokenMethod { hangs: faults.random(), length: millis(2_000..10_000, faults) };
+        let disturbance = if faults.random_ratio(1, 7) { broken_method } else { disturbance };
         let mut plan = Self {
             seed,
             route,
@@ -125,12 +159,22 @@ impl Plan {
                 add(&mut plan, random);
             }
         }
+        if let Disturbance::BrokenMethod { .. } = disturbance {
+            plan.add_reports(faults);
+        }
         plan.calls.sort_by_key(|call| call.at);
         plan
     }
 
     pub(super) fn well_behaved_calls(&self) -> usize {
         self.calls.iter().filter(|call| call.is_well_behaved).count()
+    }
+
+    /// Returns whether a call is a poll that must end within the run, even if a restart has lost it.
+    pub(super) fn is_due(&self, call: &Call) -> bool {
+        // An idempotent poll starts over at another worker.
+        let is_due_poll = matches!(call.work, Work::Poll(wait) if call.at + wait < self.end);
+        is_due_poll && matches!(call.method, Method::Write) && call.at < DISTURBED_AT
     }
 
     /// Adds the calls that use the workers' cores. Some arrive in small bursts, as for the parts of a page.
@@ -159,6 +203,12 @@ impl Plan {
         self.parts.push("long calls".to_owned());
         for at in arrivals(LONG_CALLS_PER_SECOND, Duration::ZERO..self.end, random) {
             self.calls.push(Call::ordinary(self.long_method, at, Work::Query(millis(350..450, random))));
+        }
+    }
+
+    fn add_reports(&mut self, random: &mut StdRng) {
+        for at in arrivals(LONG_CALLS_PER_SECOND, Duration::ZERO..self.end, random) {
+            self.calls.push(Call::ordinary(Method::Report, at, Work::Query(millis(20..80, random))));
         }
     }
 

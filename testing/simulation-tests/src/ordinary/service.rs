@@ -27,6 +27,9 @@ pub(super) trait Shop {
     #[rpc(idempotent)]
     async fn read(&self, work: Work) -> Result<(), HandlerError>;
     async fn write(&self, work: Work) -> Result<(), HandlerError>;
+    async fn report(&self, work: Work) -> Result<(), HandlerError>;
+    #[rpc(no_cancel)]
+    async fn reference_report(&self, work: Work) -> Result<(), HandlerError>;
     #[rpc(idempotent, no_cancel)]
     async fn reference_read(&self, work: Work) -> Result<(), HandlerError>;
     #[rpc(no_cancel)]
@@ -39,12 +42,13 @@ pub(super) struct Worker {
     pub(super) cores: Semaphore,
     /// The simulated times at which the database is slow.
     pub(super) slow_period: Range<Duration>,
+    /// The simulated times at which reports are broken, and the work that they do instead.
+    pub(super) broken_reports: Option<(Range<Duration>, Work)>,
 }
 
 impl Worker {
     async fn use_database(&self, usual: Duration) {
-        let is_slow = turmoil::sim_elapsed().is_some_and(|now| self.slow_period.contains(&now));
-        sleep(if is_slow { SLOWDOWN * usual } else { usual }).await;
+        sleep(if is_now(&self.slow_period) { SLOWDOWN * usual } else { usual }).await;
     }
 
     async fn run(&self, work: Work) -> Result<(), HandlerError> {
@@ -58,6 +62,13 @@ impl Worker {
             Work::BadData => return Err(HandlerError::new(ErrorClass::Internal, "invalid digit")),
         }
         Ok(())
+    }
+
+    fn work_of_report(&self, usual: Work) -> Work {
+        match &self.broken_reports {
+            Some((period, work)) if is_now(period) => *work,
+            _ => usual,
+        }
     }
 
     /// Stops at the deadline, as the server stops a handler without `no_cancel`.
@@ -76,6 +87,14 @@ impl Shop for Worker {
         self.run(work).await
     }
 
+    async fn report(&self, work: Work) -> Result<(), HandlerError> {
+        self.run(self.work_of_report(work)).await
+    }
+
+    async fn reference_report(&self, work: Work) -> Result<(), HandlerError> {
+        self.run_until_deadline(self.work_of_report(work)).await
+    }
+
     async fn reference_read(&self, work: Work) -> Result<(), HandlerError> {
         self.run_until_deadline(work).await
     }
@@ -90,6 +109,10 @@ impl Shop for Worker {
             version
         })
     }
+}
+
+pub(super) fn is_now(period: &Range<Duration>) -> bool {
+    turmoil::sim_elapsed().is_some_and(|now| period.contains(&now))
 }
 
 /// The factor by which a slow database prolongs a query.

@@ -5,25 +5,32 @@ use std::{
     net::SocketAddr,
     ops::Range,
     rc::Rc,
-    sync::atomic::{AtomicUsize, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicU32, AtomicUsize, Ordering},
+    },
     time::Duration,
 };
 
 use rpcnet::{
-    AnyChannel, Client, ClientConfig, Identity, Server, ServerBuilder, ServerConfig, interceptors::ConcurrencyLimit,
+    AnyChannel, Client, ClientConfig, Identity, Server, ServerBuilder, ServerConfig, ServerConfigBuilder, User,
+    interceptors::ConcurrencyLimit,
 };
 use rpcnet_cluster::{
     ClusterChannel, ClusterClient, StaticWorkers,
     balance::{Balancer, Candidates, PickRequest},
 };
-use tokio::{sync::Semaphore, time::Instant};
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, sleep},
+};
 use turmoil::{Builder, Result, Sim};
 
 use super::{
     Plan, Setup,
     callers::{self, Outcome},
-    plan::{DISTURBED_AT, Disturbance, Route},
-    service::{ShopServer, Worker},
+    plan::{DISTURBED_AT, Disturbance, Route, Workers},
+    service::{ShopServer, Work, Worker, is_now},
 };
 use crate::BuildSeeded;
 
@@ -35,10 +42,13 @@ pub(super) fn run(plan: &Plan, setup: Setup) -> Result<Outcome> {
         .max_message_latency(LATENCY)
         .udp_capacity(4096)
         .build_seeded(plan.seed);
-    let world = Rc::new(World { plan: plan.clone(), setup, identity: Identity::self_signed([SERVER_NAME])? });
+    let identity = Identity::self_signed([SERVER_NAME])?;
+    let logins_max = Arc::<AtomicU32>::default();
+    let world = Rc::new(World { plan: plan.clone(), setup, identity, logins_max: Arc::clone(&logins_max) });
     for (index, name) in WORKERS[..plan.workers.count].iter().enumerate() {
         let world = Rc::clone(&world);
-        sim.host(*name, move || Rc::clone(&world).work(index));
+        let boots = Cell::new(0);
+        sim.host(*name, move || Rc::clone(&world).work(index, boots.replace(boots.get() + 1)));
     }
     if plan.route == Route::Director {
         let world = Rc::clone(&world);
@@ -52,7 +62,7 @@ pub(super) fn run(plan: &Plan, setup: Setup) -> Result<Outcome> {
     });
     disturb(plan, &mut sim)?;
     sim.run()?;
-    Ok(outcome.take())
+    Ok(Outcome { logins_max: logins_max.load(Ordering::Relaxed), ..outcome.take() })
 }
 
 /// Runs the simulation until the disturbance is over.
@@ -78,7 +88,7 @@ fn disturb(plan: &Plan, sim: &mut Sim<'_>) -> Result {
             }
         }
         // The workers and the callers cause these themselves.
-        Disturbance::SlowDatabase { .. } | Disturbance::Burst { .. } => {}
+        Disturbance::SlowDatabase { .. } | Disturbance::BrokenMethod { .. } | Disturbance::Burst { .. } => {}
     }
     Ok(())
 }
@@ -102,22 +112,50 @@ struct World {
     plan: Plan,
     setup: Setup,
     identity: Identity,
+    logins_max: Arc<AtomicU32>,
 }
 
 impl World {
-    async fn work(self: Rc<Self>, index: usize) -> Result {
+    async fn work(self: Rc<Self>, index: usize, boot: u32) -> Result {
         let slow_period = match self.plan.disturbance {
             Disturbance::SlowDatabase { workers, length } if index < workers => DISTURBED_AT..DISTURBED_AT + length,
             _ => Range::default(),
         };
-        let worker = Worker { cores: Semaphore::new(self.plan.workers.cores), slow_period };
-        let limit = self.plan.workers.calls_max.map(ConcurrencyLimit::refuse_above);
-        let _server = self.server()?.interceptor(limit).service(ShopServer::new(worker)).start().await?;
+        let broken_reports = match self.plan.disturbance {
+            Disturbance::BrokenMethod { hangs, length } if index == 0 => Some((
+                DISTURBED_AT..DISTURBED_AT + length,
+                if hangs { Work::Poll(self.plan.end) } else { Work::BadData },
+            )),
+            _ => None,
+        };
+        let Workers { cores, calls_max, login, loses_state, .. } = self.plan.workers;
+        let worker = Worker { cores: Semaphore::new(cores), slow_period, broken_reports };
+        // The two values of this setting give different secrets.
+        let config = self.server_config().with_shared_reset_secret(loses_state && boot % 2 == 1);
+        let server = login.into_iter().fold(Server::builder(config.build()?), |server, time| self.log_in(server, time));
+        let limit = calls_max.map(ConcurrencyLimit::refuse_above);
+        let _server = server.interceptor(limit).service(ShopServer::new(worker)).start().await?;
         std::future::pending().await
     }
 
+    /// Adds an authentication hook, which takes `time` from the disturbance on.
+    fn log_in(&self, server: ServerBuilder, time: Duration) -> ServerBuilder {
+        let logins = AtomicU32::new(0);
+        let logins_max = Arc::clone(&self.logins_max);
+        server.authenticate(move |_| {
+            logins_max.fetch_max(logins.fetch_add(1, Ordering::Relaxed) + 1, Ordering::Relaxed);
+            async move {
+                if is_now(&(DISTURBED_AT..Duration::MAX)) {
+                    sleep(time).await;
+                }
+                Ok(User::named("shop"))
+            }
+        })
+    }
+
     async fn direct(self: Rc<Self>) -> Result {
-        let _server = self.server()?.service(ShopServer::forward(self.workers().await?)).start().await?;
+        let server = Server::builder(self.server_config().build()?);
+        let _server = server.service(ShopServer::forward(self.workers().await?)).start().await?;
         std::future::pending().await
     }
 
@@ -136,9 +174,9 @@ impl World {
         Ok(callers::run(&self.plan, self.setup, start, |_| client.clone()).await)
     }
 
-    fn server(&self) -> Result<ServerBuilder> {
+    fn server_config(&self) -> ServerConfigBuilder {
         let config = ServerConfig::builder().with_simulated_network().with_bind_addr(([0, 0, 0, 0], PORT));
-        Ok(Server::builder(config.with_identity(self.identity.clone()).build()?))
+        config.with_identity(self.identity.clone())
     }
 
     fn client_config(&self) -> Result<ClientConfig> {
