@@ -12,11 +12,21 @@ use proc_macro::TokenStream;
 pub fn service(attribute: TokenStream, item: TokenStream) -> TokenStream {
     let attribute = attribute.into();
     let item = item.into();
-    // rust-analyzer sets this variable when it expands macros.
-    match env::var_os("RUST_ANALYZER_INTERNALS_DO_NOT_USE") {
-        Some(_) => rpcnet_codegen::expand_in_editor(attribute, item).into(),
-        None => rpcnet_codegen::expand_with_aliases(attribute, item, read_lock).into(),
+    if is_in_editor() {
+        rpcnet_codegen::expand_in_editor(attribute, item).into()
+    } else {
+        rpcnet_codegen::expand_with_aliases(attribute, item, read_lock).into()
     }
+}
+
+/// Returns whether rust-analyzer's macro server runs this macro. Any other program gets working code.
+///
+/// The server needs the variable, but a compiler can inherit it from a shell.
+fn is_in_editor() -> bool {
+    let is_server =
+        |program: &Path| program.file_name().is_some_and(|name| name.to_string_lossy().contains("rust-analyzer"));
+    env::var_os("RUST_ANALYZER_INTERNALS_DO_NOT_USE").is_some()
+        && env::current_exe().is_ok_and(|program| is_server(&program))
 }
 
 /// Reads a lock file, whose path is relative to the root of the crate.

@@ -1,8 +1,12 @@
 //! Compares the errors of the invalid programs with the expected ones.
 
-use std::{env, fs, io, path::Path, process::Command};
+use std::env::{self, consts::EXE_SUFFIX};
+use std::{fs, io, path::Path, process::Command};
 
-use crate::compiler::library_flags;
+use crate::compiler::{self, library_flags};
+
+/// The variable that rust-analyzer sets when it expands macros.
+const EDITOR_VARIABLE: (&str, &str) = ("RUST_ANALYZER_INTERNALS_DO_NOT_USE", "this is unstable");
 
 #[test]
 fn invalid_services_have_the_expected_errors() -> io::Result<()> {
@@ -11,8 +15,24 @@ fn invalid_services_have_the_expected_errors() -> io::Result<()> {
 
 #[test]
 fn valid_methods_are_expanded_in_an_editor_despite_invalid_ones() -> io::Result<()> {
-    // rust-analyzer sets this variable when it expands macros.
-    run_in_new_process("ui::check_editor_programs", &[("RUST_ANALYZER_INTERNALS_DO_NOT_USE", "this is unstable")])
+    // The macro recognizes rust-analyzer's macro server by its name, so a copy of rustc stands in for it.
+    let sysroot = Command::new("rustc").arg("--print=sysroot").output()?.stdout;
+    let rustc = Path::new(String::from_utf8_lossy(&sysroot).trim()).join(format!("bin/rustc{EXE_SUFFIX}"));
+    let server = format!("{}/rust-analyzer-proc-macro-srv{EXE_SUFFIX}", env!("CARGO_TARGET_TMPDIR"));
+    fs::copy(rustc, &server)?;
+    run_in_new_process("ui::check_editor_programs", &[EDITOR_VARIABLE, ("RUSTC", &server)])
+}
+
+#[test]
+fn compilers_get_working_code_despite_the_variable_of_the_editor() -> io::Result<()> {
+    // The declarations for an editor list no methods.
+    let program = "#[rpcnet::service] pub trait Lamp { async fn brightness(&self) -> u8; }
+        const _: () = assert!(LampMethods::SERVICE.methods().len() == 1);";
+    let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join("editor_variable.rs");
+    fs::write(&file, program)?;
+    let output = compiler::check("rustc", &file, "2024")?.envs([EDITOR_VARIABLE]).output()?;
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    Ok(())
 }
 
 #[test]
