@@ -59,6 +59,14 @@ pub(crate) fn service(service: &ItemTrait, private: &[Ident], errors: &mut Vec<E
     }
 }
 
+/// Adds an error whose remedy is one change for all uses of a name, unless an earlier use has it.
+fn report_once(error: Error, errors: &mut Vec<Error>) {
+    let message = error.to_string();
+    if errors.iter().all(|earlier| earlier.to_string() != message) {
+        errors.push(error);
+    }
+}
+
 /// Rejects `super::` paths that leave the file, because the generated files are in a different module.
 fn leaving_path(tokens: TokenStream, depth: usize, errors: &mut Vec<Error>) {
     let mut climbed = 0;
@@ -165,7 +173,7 @@ fn own_macro(tokens: TokenStream, macros: &[&Ident], errors: &mut Vec<Error>) {
                 "only the first service of a definition can see this macro: write `pub(crate) use {name};` below the \
                  macro"
             );
-            errors.push(Error::new(name.span(), message));
+            report_once(Error::new(name.span(), message), errors);
         }
         own_macro(group.stream(), macros, errors);
     }
@@ -257,7 +265,7 @@ fn private_type(tokens: TokenStream, private: &[Ident], errors: &mut Vec<Error>)
                     "`{ident}` would be private to the generated `types.rs`, but client and server use it: make it \
                      `pub` or `pub(crate)`"
                 );
-                errors.push(Error::new(ident.span(), &message));
+                report_once(Error::new(ident.span(), message), errors);
             }
             TokenTree::Group(group) => private_type(group.stream(), private, errors),
             _ => {}

@@ -260,6 +260,21 @@ fn refuses_code_that_would_mean_something_else_in_the_generated_files() {
 }
 
 #[test]
+fn reports_an_item_once_however_often_it_is_used() {
+    let check = |items: &str, ty: &str, count: usize| {
+        let methods = format!("async fn f(&self, a: {ty}) -> Vec<{ty}>; async fn g(&self) -> {ty};");
+        let services = ["S", "T", "U"].map(|name| format!("#[rpcnet::service] pub trait {name} {{ {methods} }}"));
+        let output = stderr(&Crate::new(&format!("{items}\n{}", services.join("\n"))).generate(&[]));
+        assert_eq!(output.matches("Error").count(), count, "{output}");
+    };
+    check("mod a { pub struct A; pub struct B; }", "(a::A, a::B)", 1);
+    check("struct A;", "A", 1);
+    check("pub mod a { pub struct A; } use self::a::A;", "A", 1);
+    check("macro_rules! id { () => { u8 } }", "id!()", 1);
+    check("struct A; struct B;", "(A, B)", 2);
+}
+
+#[test]
 fn accepts_an_imported_function_with_the_name_of_a_generated_module() {
     let service = "#[rpcnet::service] pub trait Greeting { async fn id(&self) -> u8 { client() } }";
     let greeting = Crate::new(&format!("use crate::util::client;\n{service}"));
