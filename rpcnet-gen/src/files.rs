@@ -2,6 +2,7 @@
 
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
+use syn::{ItemUse, Visibility};
 
 use crate::folder;
 use crate::input::{Input, Service};
@@ -73,7 +74,7 @@ fn module(input: &Input, service: &Service, parts: Parts) -> String {
         )
     });
     let shared = parts.has_code().then(|| {
-        let imports = &input.imports;
+        let imports = input.imports.iter().map(|import| copy(import, parts));
         let methods = &service.expansion.methods;
         let import = &service.import;
         quote!(#(#imports)* #import #methods)
@@ -96,6 +97,19 @@ fn module(input: &Input, service: &Service, parts: Parts) -> String {
         #shared
     };
     format!("{}{}", marker(input), pretty::file(&tokens))
+}
+
+/// Returns an import of the definition for `mod.rs`. It hides the one in `types.rs`, so it must be as visible.
+fn copy(import: &ItemUse, parts: Parts) -> ItemUse {
+    let mut import = import.clone();
+    if !parts.types || matches!(import.vis, Visibility::Inherited) {
+        import.attrs.retain(|attribute| attribute.path().is_ident("cfg"));
+        import.vis = Visibility::Inherited;
+    } else {
+        // The copy may not trigger the lint that the original expects.
+        import.attrs.retain(|attribute| !attribute.path().is_ident("expect"));
+    }
+    import
 }
 
 fn modules(input: &Input, parts: Parts) -> TokenStream {

@@ -9,7 +9,7 @@ use proc_macro2::{Ident, LexError, TokenStream};
 use quote::{ToTokens, format_ident};
 use rpcnet_codegen::{Expansion, input};
 use syn::spanned::Spanned;
-use syn::{AttrStyle, Attribute, File, Item, ItemTrait, ItemUse, Meta, TraitItem, Visibility};
+use syn::{AttrStyle, Attribute, File, Item, ItemTrait, ItemUse, Meta, TraitItem};
 
 use crate::diagnostic::Diagnostic;
 use crate::error::{Error, Kind};
@@ -186,12 +186,7 @@ fn definition(item: Item) -> Result<Definition, Box<Item>> {
 
 fn import(item: Item, own: &[Ident]) -> Option<ItemUse> {
     match item {
-        Item::Use(mut import) if !is_own(&import, own) => {
-            // The import becomes private, because the generated modules do not re-export it.
-            import.attrs.retain(|attribute| attribute.path().is_ident("cfg"));
-            import.vis = Visibility::Inherited;
-            Some(import)
-        }
+        Item::Use(import) if !is_own(&import, own) => Some(import),
         _ => None,
     }
 }

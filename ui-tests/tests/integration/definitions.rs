@@ -22,6 +22,8 @@ fn generated_files_compile_without_warnings() -> Result<(), Box<dyn Error>> {
             definition.canonicalize()?
         );
     }
+    modules += "pub use exports::health::{Address, BTreeMap, NonZeroU16, Set, State};
+        const _: exports::health::Duration = std::time::Duration::ZERO;";
     let root = output.join("lib.rs");
     fs::write(&root, modules)?;
     for edition in ["2021", "2024"] {
