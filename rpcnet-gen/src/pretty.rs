@@ -1,8 +1,11 @@
 //! Formats generated code.
 
-use proc_macro2::TokenStream;
+use proc_macro2::{Group, Literal, TokenStream, TokenTree};
 use quote::ToTokens;
-use syn::{File, Item, ItemMacro, MacroDelimiter};
+use syn::{File, Item, ItemMacro, LitStr, MacroDelimiter};
+
+/// The number of characters above which a string gets several lines.
+const LONG_STRING: usize = 100;
 
 /// Formats a file, with empty lines between items of more than one line. Returns unformatted code if it cannot be
 /// parsed.
@@ -27,8 +30,33 @@ pub(crate) fn file(tokens: &TokenStream) -> String {
 fn macro_with_items(item: &Item) -> Option<String> {
     let Item::Macro(ItemMacro { mac, .. }) = item else { return None };
     let MacroDelimiter::Brace(_) = mac.delimiter else { return None };
-    let input = prettyplease::unparse(&syn::parse2(mac.tokens.clone()).ok()?);
+    let input = prettyplease::unparse(&syn::parse2(with_broken_strings(mac.tokens.clone())).ok()?);
     let path = mac.path.to_token_stream().to_string().replace(' ', "");
     let lines: String = input.lines().map(|line| format!("    {line}\n")).collect();
     Some(format!("{path}! {{\n{lines}}}\n"))
+}
+
+/// Breaks the long strings in `tokens`, which contain whole doc comments.
+fn with_broken_strings(tokens: TokenStream) -> TokenStream {
+    let convert = |token| match token {
+        TokenTree::Group(group) => Group::new(group.delimiter(), with_broken_strings(group.stream())).into(),
+        TokenTree::Literal(literal) => broken_string(&literal).unwrap_or(literal).into(),
+        TokenTree::Ident(_) | TokenTree::Punct(_) => token,
+    };
+    tokens.into_iter().map(convert).collect()
+}
+
+/// Returns a literal with the same value and a line for each of its lines, if `literal` is a long string.
+fn broken_string(literal: &Literal) -> Option<Literal> {
+    let text = syn::parse2::<LitStr>(literal.to_token_stream()).ok()?.value();
+    if text.chars().count() <= LONG_STRING {
+        return None;
+    }
+    let escape = |line: &str| {
+        let escaped = line.escape_debug().to_string().replace(r"\'", "'");
+        // rustc skips the spaces after a backslash at the end of a line.
+        escaped.strip_prefix(' ').map(|rest| format!(r"\x20{rest}")).unwrap_or(escaped)
+    };
+    let lines: Vec<_> = text.split_inclusive('\n').map(escape).collect();
+    format!("\"{}\"", lines.join("\\\n        ")).parse().ok()
 }

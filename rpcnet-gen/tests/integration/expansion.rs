@@ -59,6 +59,26 @@ fn a_new_method_only_adds_lines() {
 }
 
 #[test]
+fn long_documentation_keeps_its_lines_and_its_text() {
+    let text = "It's a \"line\" with \\n.\n\n    An indented line.\n\tA tab, and ü.\n".repeat(95) + "The end.";
+    let documentation: String = text.lines().map(|line| format!("/// {line}\n")).collect();
+    let methods: String = (0..95).map(|index| format!("async fn method_{index}(&self) -> User;")).collect();
+    let folder = tempfile::tempdir().expect("a folder");
+    let definition = folder.path().join("users.rpc.rs");
+    let service =
+        format!("{documentation}#[rpcnet::service(blocking)] pub trait Users {{ {documentation} {methods} }}");
+    fs::write(&definition, service).expect("a file");
+    let report = Builder::new().input(&definition).output(folder.path()).write().expect("a definition");
+    for file in report.services.iter().flat_map(|service| &service.files) {
+        let text = fs::read_to_string(&file.path).expect("a file");
+        let longest = text.lines().map(str::len).max().unwrap_or_default();
+        assert!(longest <= 140, "{} has a line of {longest} characters", file.path.display());
+    }
+    let module = tokens(parse(&folder.path().join("users/mod.rs")).into_token_stream()).to_string();
+    assert_eq!(module.matches(&Literal::string(&text).to_string()).count(), 2);
+}
+
+#[test]
 fn keeps_the_imports_and_comments_of_the_definition() {
     let output = tempfile::tempdir().expect("a folder");
     Builder::new().input(SHOP).output(output.path()).write().expect("a definition");
