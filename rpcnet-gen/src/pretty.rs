@@ -2,7 +2,7 @@
 
 use proc_macro2::{Group, Literal, TokenStream, TokenTree};
 use quote::ToTokens;
-use syn::{File, Item, ItemMacro, LitStr, MacroDelimiter};
+use syn::{Attribute, File, Item, ItemMacro, LitStr, MacroDelimiter, parse_quote};
 
 /// The number of characters above which a string gets several lines.
 const LONG_STRING: usize = 100;
@@ -28,12 +28,18 @@ pub(crate) fn file(tokens: &TokenStream) -> String {
 
 /// Formats a call of one of rpcnet's macros, whose input has the syntax of items.
 fn macro_with_items(item: &Item) -> Option<String> {
-    let Item::Macro(ItemMacro { mac, .. }) = item else { return None };
+    let Item::Macro(ItemMacro { attrs, mac, .. }) = item else { return None };
     let MacroDelimiter::Brace(_) = mac.delimiter else { return None };
     let input = prettyplease::unparse(&syn::parse2(with_broken_strings(mac.tokens.clone())).ok()?);
     let path = mac.path.to_token_stream().to_string().replace(' ', "");
     let lines: String = input.lines().map(|line| format!("    {line}\n")).collect();
-    Some(format!("{path}! {{\n{lines}}}\n"))
+    Some(format!("{}{path}! {{\n{lines}}}\n", attributes(attrs)))
+}
+
+/// Formats outer attributes, which prettyplease prints only as a part of an item.
+fn attributes(attributes: &[Attribute]) -> String {
+    let text = prettyplease::unparse(&parse_quote!(#(#attributes)* struct Item;));
+    text.trim_end_matches("struct Item;\n").to_owned()
 }
 
 /// Breaks the long strings in `tokens`, which contain whole doc comments.

@@ -79,6 +79,18 @@ fn long_documentation_keeps_its_lines_and_its_text() {
 }
 
 #[test]
+fn blocking_clients_are_left_out_in_a_browser() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let definition = folder.path().join("users.rpc.rs");
+    fs::write(&definition, "#[rpcnet::service(blocking)] pub trait Users { async fn f(&self); }").expect("a file");
+    Builder::new().input(definition).output(folder.path()).write().expect("a definition");
+    let client = fs::read_to_string(folder.path().join("users/client.rs")).expect("a file");
+    for name in ["blocking_client", "blocking_connect"] {
+        assert!(client.contains(&format!("#[cfg(not(target_family = \"wasm\"))]\nrpc::{name}!")), "{client}");
+    }
+}
+
+#[test]
 fn keeps_the_imports_and_comments_of_the_definition() {
     let output = tempfile::tempdir().expect("a folder");
     Builder::new().input(SHOP).output(output.path()).write().expect("a definition");
