@@ -21,12 +21,12 @@ pub use crate::reflection::detect::WithoutJsonSchema;
 #[cfg(feature = "reflection")]
 pub use crate::reflection::internal::{Describer, Schema};
 pub use crate::{
-    __blocking_client as blocking_client, __blocking_connect as blocking_connect, __classify as classify,
-    __client as client, __connect as connect, __declared as declared, __describe as describe, __forward as forward,
-    __lock as lock, __methods as methods, __register_errors as register_errors, __server as server, BlockingCallResult,
-    BlockingResponses, CallError, CallResult, CapturedMetadata, Client, ClientConfig, Metadata, Method, MethodResult,
-    PlainBlockingResponses, PlainResponseStream, Requests, ResponseStream, RpcError, ServiceDescriptor,
-    StreamingCallResult, Target,
+    __blocking_client as blocking_client, __blocking_connect as blocking_connect, __capture as capture,
+    __classify as classify, __client as client, __connect as connect, __declared as declared, __describe as describe,
+    __forward as forward, __lock as lock, __methods as methods, __register_errors as register_errors,
+    __server as server, BlockingCallResult, BlockingResponses, CallError, CallResult, CapturedMetadata, Client,
+    ClientConfig, Metadata, Method, MethodResult, PlainBlockingResponses, PlainResponseStream, Requests,
+    ResponseStream, RpcError, ServiceDescriptor, StreamingCallResult, Target,
     call::{
         error_traits::{Implemented, NotImplemented, RegisterErrors, register as register_error},
         returned::{Classified, Classify, Declared, DeclaredError, NoError, NotResult, Plain, ReturnType},

@@ -31,7 +31,9 @@ pub type Outcome<T> = Result<T, String>;
     unused_mut,
     unused_results,
     unused_variables,
-    clippy::too_many_arguments
+    clippy::exhaustive_structs,
+    clippy::too_many_arguments,
+    clippy::used_underscore_binding
 )]
 pub mod services {
     use rpcnet::prelude::{Stream, Streaming};
@@ -48,6 +50,10 @@ pub mod services {
         /// Returns a struct.
         async fn owner(&self) -> User {
             User { id: 0 }
+        }
+        /// Ignores its arguments.
+        async fn count(&self, _hint: u8, _users: Streaming<User>) -> u64 {
+            0
         }
         /// Returns nothing.
         async fn import(&self, users: Streaming<User>);
@@ -67,7 +73,7 @@ pub mod services {
 
     #[test]
     fn generated_items_exist() {
-        assert_eq!(UsersMethods::SERVICE.methods().len(), 6);
+        assert_eq!(UsersMethods::SERVICE.methods().len(), 7);
         assert_eq!(RemoteMethods::ping.full_name(), "Remote.ping");
     }
 }

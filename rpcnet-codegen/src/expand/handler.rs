@@ -7,7 +7,7 @@ use syn::spanned::Spanned;
 use syn::{Attribute, TraitItemFn, Type, parse_quote_spanned};
 
 use super::{Context, Reader};
-use crate::model::{Method, Output};
+use crate::model::{Argument, Method, Output};
 use crate::names::{at_attribute, generated_at, located};
 use crate::stream;
 
@@ -33,6 +33,7 @@ pub(super) fn expand(context: &Context<'_>) -> TokenStream {
     let module = matches!(context.reader, Reader::Reviewer(_)).then(|| quote!(self::));
     let documentation = format!(" An alias of [`{}`], the trait that servers implement.", name.unraw());
     let hint = hint(attributes);
+    let export = context.allow_export();
     quote! {
         #(#attributes)*
         #hint
@@ -43,6 +44,7 @@ pub(super) fn expand(context: &Context<'_>) -> TokenStream {
         #[doc = #documentation]
         #(#hidden)*
         #allow
+        #export
         #alias_visibility use #module #aliased as #handler;
     }
 }
@@ -91,7 +93,14 @@ fn default_body(private: &TokenStream, method: &Method) -> Option<TokenStream> {
     // The names of arguments are part of the contract, so an unused one cannot get an underscore. Naming them also
     // moves them into the future, as in an `async fn`.
     let arguments = method.arguments.iter().chain(method.requests.iter().map(|requests| &requests.argument));
-    let arguments = arguments.map(|argument| &argument.name);
+    let span = generated_at(block.span());
+    let captures = arguments.map(|Argument { name, .. }| {
+        if name.unraw().to_string().starts_with('_') {
+            quote!(#private::capture!(#name);)
+        } else {
+            quote_spanned!(span=> let _ = &#name;)
+        }
+    });
     // An async block has no return type, which `return` and the last expression need for coercions.
     let return_type = match &method.output {
         Output::Value(output) => Some(quote! {
@@ -101,10 +110,10 @@ fn default_body(private: &TokenStream, method: &Method) -> Option<TokenStream> {
         }),
         Output::Stream(_) => None,
     };
-    Some(quote_spanned! {generated_at(block.span())=>
+    Some(quote_spanned! {span=>
         {
             async move {
-                #(let _ = &#arguments;)*
+                #(#captures)*
                 #return_type
                 #(#statements)*
             }

@@ -4,7 +4,7 @@
 //! including the prelude. The code that is alike for all services comes from the macros in rpcnet's module `generated`.
 //!
 //! Generated code has no `#[allow]` of its own, which would be an error under `#[forbid]`. Its spans tell lints that it
-//! is generated. The exceptions are for a trait or a method that is deprecated, or has too many arguments.
+//! is generated. The exceptions are for lints that ignore these spans, and apply only where the lint would be reported.
 
 mod advice;
 mod call;
@@ -20,7 +20,7 @@ mod signature;
 
 use proc_macro2::{Ident, Span, TokenStream};
 use quote::{ToTokens, quote};
-use syn::{AttrStyle, Attribute, Token, parse_quote};
+use syn::{AttrStyle, Attribute, Token, Visibility, parse_quote};
 
 use crate::Expansion;
 use crate::model::{Attributes, Method, Service};
@@ -124,11 +124,19 @@ impl<'a> Context<'a> {
         quote!(#(#cfgs)* #(#allows)*)
     }
 
+    /// Returns the attribute for the import of a generated item. Only a `pub use` triggers the lint, so the crate of a
+    /// less visible trait can forbid it. Generated files have further re-exports, so the attribute would not help there.
+    fn allow_export(&self) -> Option<Attribute> {
+        let is_public = matches!(self.service.original.vis, Visibility::Public(_));
+        (is_public && !matches!(self.reader, Reader::Reviewer(_))).then(|| parse_quote!(#[allow(clippy::pub_use)]))
+    }
+
     /// Returns the start of a macro's input that defines a client or the server: its attributes and its import.
     fn definition(&self, name: &Ident, documentation: &str) -> TokenStream {
         let Self { visibility, hidden, deprecated, .. } = self;
         let inner = |allow: &Attribute| Attribute { style: AttrStyle::Inner(<Token![!]>::default()), ..allow.clone() };
-        let allows = self.allows.iter().map(inner);
+        let export = self.allow_export();
+        let allows = self.allows.iter().chain(&export).map(inner);
         let path = Names::path_of(name);
         quote! {
             #(#allows)*

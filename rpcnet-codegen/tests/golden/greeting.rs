@@ -13,6 +13,7 @@ pub trait Greeting: ::rpcnet::__private::Send + ::rpcnet::__private::Sync + 'sta
     >;
 }
 /// An alias of [`Greeting`], the trait that servers implement.
+#[allow(clippy::pub_use)]
 pub use Greeting as GreetingHandler;
 ::rpcnet::__private::methods! {
     #[doc = " The descriptors of the methods of [`Greeting`]."] pub struct
@@ -38,8 +39,8 @@ impl ::rpcnet::__private::Signature for __Greeting::greet {
     >;
 }
 ::rpcnet::__private::client! {
-    #[doc = " A client of [`Greeting`](super::Greeting)."] pub use
-    __GreetingClient::GreetingClient;
+    #![allow(clippy::pub_use)] #[doc = " A client of [`Greeting`](super::Greeting)."] pub
+    use __GreetingClient::GreetingClient;
 }
 ::rpcnet::__private::connect! {
     impl __GreetingClient::GreetingClient {}
@@ -59,7 +60,7 @@ impl<C: ::rpcnet::__private::Channel> __GreetingClient::GreetingClient<C> {
     }
 }
 ::rpcnet::__private::server! {
-    #[doc =
+    #![allow(clippy::pub_use)] #[doc =
     " The service [`Greeting`](super::Greeting). Add it to a server, or call [`serve`](Self::serve) to run it alone."]
     pub use __GreetingServer::GreetingServer; type Methods = GreetingMethods; enum
     __Greeting < H : Greeting > { greet = unary, }

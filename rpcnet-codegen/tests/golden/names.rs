@@ -13,6 +13,7 @@ pub trait r#Match: ::rpcnet::__private::Send + ::rpcnet::__private::Sync + 'stat
     >;
 }
 /// An alias of [`Match`], the trait that servers implement.
+#[allow(clippy::pub_use)]
 pub use r#Match as MatchHandler;
 ::rpcnet::__private::methods! {
     #[doc = " The descriptors of the methods of [`Match`]."] pub struct MatchMethods;
@@ -40,7 +41,8 @@ impl ::rpcnet::__private::Signature for __Match::r#type {
     >;
 }
 ::rpcnet::__private::client! {
-    #[doc = " A client of [`Match`](super::Match)."] pub use __MatchClient::MatchClient;
+    #![allow(clippy::pub_use)] #[doc = " A client of [`Match`](super::Match)."] pub use
+    __MatchClient::MatchClient;
 }
 ::rpcnet::__private::connect! {
     impl __MatchClient::MatchClient {}
@@ -58,7 +60,7 @@ impl<C__: ::rpcnet::__private::Channel> __MatchClient::MatchClient<C__> {
     }
 }
 ::rpcnet::__private::server! {
-    #[doc =
+    #![allow(clippy::pub_use)] #[doc =
     " The service [`Match`](super::Match). Add it to a server, or call [`serve`](Self::serve) to run it alone."]
     pub use __MatchServer::MatchServer; type Methods = MatchMethods; enum __Match < H_ :
     r#Match > { r#type = unary, }

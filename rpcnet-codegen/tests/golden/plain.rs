@@ -22,6 +22,7 @@ pub trait Lamp: ::rpcnet::__private::Send + ::rpcnet::__private::Sync + 'static 
     >;
 }
 /// An alias of [`Lamp`], the trait that servers implement.
+#[allow(clippy::pub_use)]
 pub use Lamp as LampHandler;
 ::rpcnet::__private::methods! {
     #[doc = " The descriptors of the methods of [`Lamp`]."] pub struct LampMethods; const
@@ -80,7 +81,8 @@ impl ::rpcnet::__private::Signature for __Lamp::watch {
     >;
 }
 ::rpcnet::__private::client! {
-    #[doc = " A client of [`Lamp`](super::Lamp)."] pub use __LampClient::LampClient;
+    #![allow(clippy::pub_use)] #[doc = " A client of [`Lamp`](super::Lamp)."] pub use
+    __LampClient::LampClient;
 }
 ::rpcnet::__private::connect! {
     impl __LampClient::LampClient {}
@@ -118,7 +120,7 @@ impl<C: ::rpcnet::__private::Channel> __LampClient::LampClient<C> {
     }
 }
 ::rpcnet::__private::server! {
-    #[doc =
+    #![allow(clippy::pub_use)] #[doc =
     " The service [`Lamp`](super::Lamp). Add it to a server, or call [`serve`](Self::serve) to run it alone."]
     pub use __LampServer::LampServer; type Methods = LampMethods; enum __Lamp < H : Lamp
     > { toggle = unary, level = unary, watch = server_streaming, }

@@ -42,6 +42,7 @@ pub trait Chat: ::rpcnet::__private::Send + ::rpcnet::__private::Sync + 'static 
     >;
 }
 /// An alias of [`Chat`], the trait that servers implement.
+#[allow(clippy::pub_use)]
 pub use Chat as ChatHandler;
 ::rpcnet::__private::methods! {
     #[doc = " The descriptors of the methods of [`Chat`]."] pub struct ChatMethods; const
@@ -131,7 +132,8 @@ impl ::rpcnet::__private::Signature for __Chat::join {
     >;
 }
 ::rpcnet::__private::client! {
-    #[doc = " A client of [`Chat`](super::Chat)."] pub use __ChatClient::ChatClient;
+    #![allow(clippy::pub_use)] #[doc = " A client of [`Chat`](super::Chat)."] pub use
+    __ChatClient::ChatClient;
 }
 ::rpcnet::__private::connect! {
     impl __ChatClient::ChatClient {}
@@ -191,7 +193,7 @@ impl<C: ::rpcnet::__private::Channel> __ChatClient::ChatClient<C> {
     }
 }
 ::rpcnet::__private::server! {
-    #[doc =
+    #![allow(clippy::pub_use)] #[doc =
     " The service [`Chat`](super::Chat). Add it to a server, or call [`serve`](Self::serve) to run it alone."]
     pub use __ChatServer::ChatServer; type Methods = ChatMethods; enum __Chat < H : Chat
     > { rooms = unary, history = server_streaming, import = client_streaming, join =

@@ -19,7 +19,10 @@ fn the_files_contain_the_same_items_as_the_macro_generates() {
         let text = fs::read_to_string(&file.path).expect("a generated file").replace("rpc::", "::rpcnet::__private::");
         generated.extend(items(syn::parse_file(&text).expect("a file that is Rust")));
     }
-    let mut expanded = items(expanded(parse(Path::new(SHOP))));
+    let expanded = items(expanded(parse(Path::new(SHOP))));
+    // This attribute belongs to imports, which are not compared.
+    let mut expanded: Vec<_> =
+        expanded.iter().map(|item| item.replace("# ! [allow (clippy : : pub_use)] ", "")).collect();
     generated.sort();
     expanded.sort();
     assert!(expanded.len() > 30, "too few items: {}", expanded.len());

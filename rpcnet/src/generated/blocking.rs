@@ -9,6 +9,7 @@ macro_rules! __blocking_client {
         $visibility use $module::$client;
 
         $(#[$lint])*
+        #[allow(clippy::field_scoped_visibility_modifiers)]
         mod $module {
             $(#[$attribute])*
             #[derive(::core::clone::Clone, ::core::fmt::Debug)]
@@ -24,6 +25,7 @@ macro_rules! __blocking_client {
                 /// # Errors
                 ///
                 /// Returns the error of the future, or an error if the runtime cannot be started.
+                #[allow(clippy::impl_trait_in_params)]
                 pub fn new(
                     channel: impl ::core::future::Future<Output = ::core::result::Result<C, $crate::RpcError>>,
                 ) -> ::core::result::Result<Self, $crate::RpcError> {
@@ -64,6 +66,7 @@ macro_rules! __blocking_connect {
             /// # Errors
             ///
             /// Returns an error if the connection cannot be established.
+            #[allow(clippy::impl_trait_in_params)]
             pub fn connect(
                 target: impl ::core::convert::Into<$crate::Target>,
                 config: $crate::ClientConfig,

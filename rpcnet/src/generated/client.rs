@@ -9,6 +9,7 @@ macro_rules! __client {
         $visibility use $module::$client;
 
         $(#[$lint])*
+        #[allow(clippy::field_scoped_visibility_modifiers)]
         mod $module {
             $(#[$attribute])*
             #[derive(::core::clone::Clone, ::core::fmt::Debug)]
@@ -65,6 +66,7 @@ macro_rules! __connect {
             /// # Cancel safety
             ///
             /// Dropping the future cancels the attempt to connect.
+            #[allow(clippy::impl_trait_in_params)]
             pub fn connect(
                 target: impl ::core::convert::Into<$crate::Target>,
                 config: $crate::ClientConfig,

@@ -15,6 +15,9 @@ macro_rules! __methods {
         }
     ) => {
         $(#[$attribute])*
+        // An `allow` would be an error under `forbid`, even if the struct is not exported and passes the lint
+        // `exhaustive_structs`. rustc does not get the attribute, because other crates can use the struct as a value.
+        #[cfg_attr(clippy, non_exhaustive)]
         $visibility struct $table;
 
         mod $methods {

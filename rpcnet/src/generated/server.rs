@@ -18,6 +18,7 @@ macro_rules! __server {
         $visibility use $module::$server;
 
         $(#[$lint])*
+        #[allow(clippy::field_scoped_visibility_modifiers)]
         mod $module {
             $(#[$attribute])*
             #[derive(::core::fmt::Debug)]
@@ -71,6 +72,7 @@ macro_rules! __server {
         }
 
         $(#[$lint])*
+        #[allow(clippy::impl_trait_in_params)]
         impl $module::$server<()> {
             /// Creates a service that passes all calls on to `channel`, with their streams, deadlines and errors.
             #[must_use]
@@ -156,4 +158,13 @@ macro_rules! __dispatch_group {
             return group($handler, $call).await;
         }
     }};
+}
+
+/// Moves an argument into the future of a default body. clippy ignores the use of a name like `_hint` only in a macro.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __capture {
+    ($argument:ident) => {
+        let _ = &$argument;
+    };
 }

@@ -23,12 +23,14 @@ fn generated_code_has_no_warnings() -> io::Result<()> {
         format!("pub extern crate rpcnet as renamed; pub mod pass {{ {programs} }} #[path = {forms:?}] pub mod forms;"),
     )?;
 
-    let groups = ["clippy::all", "clippy::pedantic", "clippy::nursery"].map(String::from);
+    let groups = ["clippy::all", "clippy::pedantic", "clippy::nursery", "clippy::restriction"].map(String::from);
     let lints = rustc_lints()?.into_iter().filter(|lint| lint != "warnings").chain(groups);
     let mut command = compiler::check("clippy-driver", &root, "2024")?;
     command
         .args(["--test", "--error-format=json", "--cap-lints=warn"])
         .args(lints.map(|lint| format!("--warn={lint}")));
+    // These report the programs' own choices: a method named `clone`, and a service in a test function.
+    command.args(["--allow=clippy::same_name_method", "--allow=clippy::tests_outside_test_module"]);
     let output = command.output()?;
 
     let diagnostics = serde_json::Deserializer::from_slice(&output.stderr).into_iter::<Value>();
