@@ -2,10 +2,11 @@
 
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
-use syn::{ItemUse, Visibility};
+use syn::{ItemUse, Visibility, parse_quote};
 
 use crate::folder;
 use crate::input::{Input, Service};
+use crate::lints;
 use crate::parts::Parts;
 use crate::pretty;
 
@@ -40,7 +41,7 @@ fn client(input: &Input, service: &Service) -> String {
     let documentation = format!(" The client of the service `{}`.", service.name);
     let import = &service.import;
     let client = &service.expansion.client;
-    unparse(input, &documentation, &quote!(#import use super::*; #client))
+    unparse(input, service, &documentation, &quote!(#import use super::*; #client))
 }
 
 fn server(input: &Input, service: &Service) -> String {
@@ -48,7 +49,7 @@ fn server(input: &Input, service: &Service) -> String {
     let handler = &service.expansion.handler;
     let server = &service.expansion.server;
     let import = &service.import;
-    unparse(input, &documentation, &quote!(#import use super::*; #handler #server))
+    unparse(input, service, &documentation, &quote!(#import use super::*; #handler #server))
 }
 
 /// Generates `types.rs`, which contains all items of the definition except the services. If there are several services,
@@ -57,7 +58,8 @@ fn types(input: &Input, service: &Service) -> String {
     let head = format!("{}\n//! The types of the service `{}`.\n{SKIP}\n\n", marker(input), service.name);
     match input.services.first() {
         Some(first) if first.folder != service.folder => {
-            format!("{head}pub use super::super::{}::types::*;\n", folder::module(&first.folder))
+            let mark = if input.forbidden.needs_mark() { service.mark_line() } else { String::new() };
+            format!("{head}{mark}pub use super::super::{}::types::*;\n", folder::module(&first.folder))
         }
         _ => format!("{head}{}\n", input.text),
     }
@@ -96,7 +98,7 @@ fn module(input: &Input, service: &Service, parts: Parts) -> String {
         #own
         #shared
     };
-    format!("{}{}", marker(input), pretty::file(&tokens))
+    text(input, service, tokens)
 }
 
 /// Returns an import of the definition for `mod.rs`. It hides the one in `types.rs`, so it must be as visible.
@@ -136,14 +138,9 @@ fn precedence(input: &Input, service: &Service, parts: Parts) -> TokenStream {
 /// Returns an `allow` attribute for the lints that generated code triggers.
 fn lints(input: &Input, parts: Parts) -> TokenStream {
     // The types that a macro defines stay private.
-    let privacy = input.is_widened.then(|| quote!(private_bounds, private_interfaces,));
-    let links = (parts.client && !parts.server).then(|| quote!(rustdoc::broken_intra_doc_links,));
-    quote! {
-        #![allow(
-            dead_code, missing_debug_implementations, nonstandard_style, unreachable_pub, unused_imports,
-            clippy::module_inception, clippy::wildcard_imports, #privacy #links
-        )]
-    }
+    let privacy = input.is_widened.then(|| [parse_quote!(private_bounds), parse_quote!(private_interfaces)]);
+    let links = (parts.client && !parts.server).then(|| parse_quote!(rustdoc::broken_intra_doc_links));
+    input.forbidden.allow(privacy.into_iter().flatten().chain(links).collect())
 }
 
 fn marker(input: &Input) -> String {
@@ -152,11 +149,16 @@ fn marker(input: &Input) -> String {
 
 const SKIP: &str = "#![cfg_attr(rustfmt, rustfmt_skip)]";
 
-fn unparse(input: &Input, documentation: &str, items: &TokenStream) -> String {
+fn unparse(input: &Input, service: &Service, documentation: &str, items: &TokenStream) -> String {
     let tokens = quote! {
         #![doc = #documentation]
         #![cfg_attr(rustfmt, rustfmt_skip)]
         #items
     };
+    text(input, service, tokens)
+}
+
+fn text(input: &Input, service: &Service, tokens: TokenStream) -> String {
+    let tokens = if input.forbidden.needs_mark() { lints::marked(tokens, &service.mark) } else { tokens };
     format!("{}{}", marker(input), pretty::file(&tokens))
 }

@@ -6,14 +6,16 @@ use std::path::{Path, PathBuf};
 use std::{mem, slice};
 
 use proc_macro2::{Ident, LexError, TokenStream};
-use quote::{ToTokens, format_ident};
+use quote::{ToTokens, format_ident, quote};
 use rpcnet_codegen::{Expansion, input};
+use syn::parse::{ParseStream, Parser};
 use syn::spanned::Spanned;
-use syn::{AttrStyle, Attribute, File, Item, ItemTrait, ItemUse, Meta, TraitItem};
+use syn::{AttrStyle, Attribute, File, Item, ItemTrait, ItemUse, Meta, Token, TraitItem, parse_quote};
 
 use crate::diagnostic::Diagnostic;
 use crate::error::{Error, Kind};
 use crate::folder;
+use crate::lints::Forbidden;
 use crate::lock;
 use crate::privacy::{self, Edit};
 use crate::rules;
@@ -24,6 +26,7 @@ pub(crate) struct Input {
     pub(crate) path: PathBuf,
     /// The attributes of the file, such as its documentation and lints.
     pub(crate) attributes: Vec<Attribute>,
+    pub(crate) forbidden: Forbidden,
     /// The imports from other crates and modules.
     pub(crate) imports: Vec<ItemUse>,
     /// Whether one of `imports` has a glob.
@@ -48,9 +51,18 @@ pub(crate) struct Service {
     pub(crate) handler: Named,
     /// The import that each part of the expansion needs.
     pub(crate) import: TokenStream,
+    /// The attribute that marks an item as generated.
+    pub(crate) mark: TokenStream,
     pub(crate) expansion: Expansion,
     /// The path of the lock file, which may not exist yet.
     pub(crate) lock: Option<PathBuf>,
+}
+
+impl Service {
+    /// Returns `mark` as a line of text.
+    pub(crate) fn mark_line(&self) -> String {
+        self.mark.to_string().replace(' ', "") + "\n"
+    }
 }
 
 impl Input {
@@ -112,11 +124,20 @@ impl Input {
             return Err(first);
         }
         let is_widened = !edits.is_empty();
+        let forbidden = Forbidden::of(&file.attrs);
+        if let Some(first) = expanded.first().filter(|_| forbidden.contains(&parse_quote!(unused_imports))) {
+            // `types.rs` also has the imports that only the services use.
+            let imports = rest.iter().filter(|item| matches!(item, Item::Use(_)));
+            let starts = imports.map(|import| import.span().byte_range().start);
+            edits.splice(..0, starts.map(|start| Edit { range: start..start, text: first.mark_line() }));
+            edits.sort_by_key(|edit| edit.range.start);
+        }
         let has_items = rest.iter().any(|item| !matches!(item, Item::Use(_)));
         let imports: Vec<_> = rest.into_iter().filter_map(|item| import(item, &scope.own)).collect();
         Ok(Self {
             path: path.to_owned(),
             attributes: file.attrs,
+            forbidden,
             has_items,
             has_macros: !scope.macros.is_empty(),
             has_glob: imports.iter().any(|import| scope::has_glob(&import.tree)),
@@ -158,12 +179,24 @@ impl Definition {
                 folder: folder::of(&name),
                 name,
                 handler,
+                mark: mark(&import)?,
                 import,
                 expansion,
                 lock: found.map(|(path, _)| path),
             }),
         }
     }
+}
+
+/// Returns the attribute that marks an item as generated. It has the whole path from `import`, which `types.rs` lacks.
+fn mark(import: &TokenStream) -> syn::Result<TokenStream> {
+    let path = |input: ParseStream<'_>| {
+        input.parse::<Token![use]>()?;
+        let path = syn::Path::parse_mod_style(input)?;
+        input.parse::<TokenStream>()?;
+        Ok(quote!(#[#path::generated]))
+    };
+    path.parse2(import.clone())
 }
 
 /// Returns `item` as a service, or unchanged if it is not one.

@@ -19,6 +19,7 @@
 //! | `input` | reads a service definition; `rules` refuses code that would have a different meaning in the generated files |
 //! | `lock` | reads the lock files of services |
 //! | `files` | creates the text of the generated files |
+//! | `lints` | keeps lints from reporting these files |
 //! | `output` | compares the generated files with the existing ones, and writes them |
 //! | `builder` | runs these steps for each definition; `report` describes the result |
 
@@ -32,6 +33,7 @@ mod error;
 mod files;
 mod folder;
 mod input;
+mod lints;
 mod lock;
 mod output;
 mod parts;

@@ -5,7 +5,7 @@
 
 use std::{env, io, path::Path};
 
-use proc_macro::TokenStream;
+use proc_macro::{Group, Span, TokenStream, TokenTree};
 
 #[expect(missing_docs, reason = "rpcnet documents the re-export")]
 #[proc_macro_attribute]
@@ -33,4 +33,25 @@ fn is_in_editor() -> bool {
 fn read_lock(path: &str) -> io::Result<Option<String>> {
     let Some(root) = env::var_os("CARGO_MANIFEST_DIR") else { return Ok(None) };
     rpcnet_codegen::input::read_lock(&Path::new(&root).join(path))
+}
+
+/// Marks an item in the files of `rpcnet-gen` as the output of a macro, which lints ignore. Unlike `#[allow]`, this is
+/// no error under `#[forbid]`.
+#[doc(hidden)]
+#[proc_macro_attribute]
+pub fn generated(_: TokenStream, item: TokenStream) -> TokenStream {
+    marked(item)
+}
+
+/// Keeps the location of each token, for errors.
+fn marked(tokens: TokenStream) -> TokenStream {
+    let mark = |mut token: TokenTree| {
+        let span = Span::call_site().located_at(token.span());
+        if let TokenTree::Group(group) = &token {
+            token = Group::new(group.delimiter(), marked(group.stream())).into();
+        }
+        token.set_span(span);
+        token
+    };
+    tokens.into_iter().map(mark).collect()
 }

@@ -15,6 +15,7 @@ pub use core::{
 pub use std::{convert::Into, future::pending, sync::Arc};
 
 pub use futures::FutureExt;
+pub use rpcnet_macros::generated;
 
 #[cfg(feature = "schemars")]
 pub use crate::reflection::detect::WithoutJsonSchema;

@@ -5,6 +5,42 @@ use std::{error::Error, fs, path::Path};
 use crate::compiler;
 
 #[test]
+fn generated_files_pass_the_lints_that_the_definition_forbids() -> Result<(), Box<dyn Error>> {
+    let items = "
+        use rpcnet::prelude::*;
+        use std::net::SocketAddr;
+        fn zero() -> u8 { 0 }
+        #[rpcnet::service(blocking)]
+        pub trait Users {
+            async fn find(&self, address: SocketAddr) -> User;
+            async fn count(&self, _hint: u8) -> u8 { zero() }
+            #[rpc(resume = after)]
+            async fn watch(&self, after: u64) -> Result<impl Stream<Item = User>, String>;
+        }
+        #[rpcnet::service]
+        pub trait Imports { async fn import(&self, users: Streaming<User>); }";
+    let output = Path::new(env!("CARGO_TARGET_TMPDIR")).join("forbidden");
+    fs::create_dir_all(&output)?;
+    let derived = "#[derive(Debug, serde::Serialize, serde::Deserialize)] pub struct User { pub id: u64 }";
+    // A program uses none of the items of a private module.
+    for (visibility, user, lints) in [
+        ("", derived, "dead_code"),
+        ("", derived, "unused_imports"),
+        // serde's derives allow these lints.
+        ("", "pub type User = u64;", "non_camel_case_types, non_snake_case, non_upper_case_globals"),
+        ("pub", derived, "dead_code, missing_debug_implementations, unreachable_pub, unused_imports"),
+    ] {
+        let [definition, root] = ["users.rpc.rs", "lib.rs"].map(|name| output.join(name));
+        fs::write(&definition, format!("#![forbid({lints})]{items}{user}"))?;
+        rpcnet_gen::Builder::new().input(definition).output(&output).write()?;
+        fs::write(&root, format!("#![forbid({lints})] {visibility} mod users; {visibility} mod imports;"))?;
+        let checked = compiler::check("rustc", &root, "2024")?.arg("--deny=warnings").output()?;
+        assert!(checked.status.success(), "{lints}: {}", String::from_utf8_lossy(&checked.stderr));
+    }
+    Ok(())
+}
+
+#[test]
 fn generated_files_compile_without_warnings() -> Result<(), Box<dyn Error>> {
     let output = Path::new(env!("CARGO_TARGET_TMPDIR")).join("definitions");
     let mut modules = String::new();
