@@ -10,6 +10,8 @@ from typing import Any
 
 # The errors with which the server asks for a request to be repeated.
 OUTDATED = (-32801, -32802)
+# The severity of a warning. Higher ones are hints, such as the one that dims inactive code.
+WARNING = 2
 
 
 @dataclass(frozen=True, order=True)
@@ -57,6 +59,14 @@ class Editor:
     def close(self) -> None:
         self.server.kill()
         self.server.wait()
+
+    def diagnostics(self, file: Path) -> list[str]:
+        """Returns the errors and warnings in a file."""
+        document = {"uri": file.as_uri()}
+        opened = {**document, "languageId": "rust", "version": 1, "text": file.read_text()}
+        self.send(method="textDocument/didOpen", params={"textDocument": opened})
+        result = self.request("textDocument/diagnostic", textDocument=document)
+        return [f"{it['range']['start']['line'] + 1}: {it['message']}" for it in result["items"] if it["severity"] <= WARNING]
 
     def hover(self, place: Place) -> str:
         result = self.request("textDocument/hover", **place.parameters())

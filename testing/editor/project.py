@@ -86,13 +86,46 @@ pub fn use_control(client: ControlledClient, blocking: ControlledBlockingClient)
 }
 """
 
+# Correct services with attributes, options and names that lints look at.
+ATTRIBUTES = """use crate::*;
+
+#[rpcnet::service(blocking, client = "Caller", methods = "Table")]
+pub trait Options {
+    #[rpc(idempotent, timeout = "1s")]
+    async fn r#type(&self, r#in: u8, _hint: u8) -> u8 { r#in }
+    #[rpc(resume = after, cursor = id)]
+    async fn follow(&self, after: u64) -> impl Stream<Item = User>;
+    #[deprecated]
+    async fn connect(&self) -> Outcome<u8>;
+    #[cfg(false)]
+    async fn missing(&self, missing: Missing) -> Missing;
+    #[allow(non_snake_case)]
+    async fn readURL(&self, fromURL: String) -> User;
+}
+
+#[rpcnet::service(blocking)]
+#[allow(non_snake_case, non_camel_case_types)]
+pub trait foreign_names {
+    async fn getValue(&self, keyName: u8) -> User;
+}
+
+#[forbid(nonstandard_style, unused_variables)]
+pub mod forbidding {
+    #[rpcnet::service(blocking)]
+    pub trait Strict {
+        async fn brightness(&self, lamp: u8) -> crate::User;
+    }
+}
+"""
+INVALID = "#[rpcnet::service]\npub trait Invalid {\n    async fn valid(&self);\n    fn invalid(&self);\n}\n\nfn main() {}\n"
+
 
 def api() -> str:
     methods = "".join(f"    /// About {form.name}.\n    {form.signature};\n" for form in FORMS)
     values = "".join(f"    {form.signature.replace('fn ', 'fn v_')};\n" for form in FORMS if not form.returns_stream)
     streams = "".join(f"    {form.signature.replace('fn ', 'fn s_')};\n" for form in FORMS if form.returns_stream)
     return (
-        f"{TYPES}\n#[rpcnet::service(blocking)]\npub trait Users {{\n{methods}}}\n"
+        f"{TYPES}\npub mod attributes;\n\n#[rpcnet::service(blocking)]\npub trait Users {{\n{methods}}}\n"
         f"#[rpcnet::service]\npub trait Values {{\n{values}}}\n"
         f"#[rpcnet::service]\npub trait Streams {{\n{streams}}}\n{CONTROL}"
     )
@@ -125,9 +158,11 @@ def write(workspace: Path) -> None:
         "api/Cargo.toml": 'package = { name = "api", edition = "2024" }\n[dependencies]\n'
         f'rpcnet.path = "{ROOT}/rpcnet"\nserde = {{ version = "1", features = ["derive"] }}\n',
         "api/src/lib.rs": api(),
+        "api/src/attributes.rs": ATTRIBUTES,
         "app/Cargo.toml": 'package = { name = "app", edition = "2024" }\n[dependencies]\n'
         f'api.path = "../api"\nrpcnet.path = "{ROOT}/rpcnet"\n',
         "app/src/lib.rs": app(),
+        "app/examples/Invalid.rs": INVALID,
         **{f"app/examples/{name}.rs": stub(name) for name in ("Values", "Streams", "Watching")},
     }
     for name, text in files.items():

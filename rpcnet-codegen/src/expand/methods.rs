@@ -5,7 +5,7 @@ use quote::{format_ident, quote};
 use syn::ext::IdentExt;
 
 use super::returned::ReturnType;
-use super::{Context, description, signature};
+use super::{Context, Reader, description, signature};
 use crate::duration::Duration;
 use crate::model::{Method, Shape};
 
@@ -60,8 +60,11 @@ fn constant(context: &Context<'_>, service: &str, method: &Method) -> TokenStrea
     let shape = shape(method);
     let options = options(context, method);
     let documentation = format!(" The descriptor of `{wire_name}`.");
+    // For an editor, the name has the user's span, so lints do not know that it is generated.
+    let allow = (context.reader == Reader::Editor).then(|| quote!(#[allow(non_upper_case_globals)]));
     quote! {
         #[doc = #documentation]
+        #allow
         #(#cfgs)*
         #(#hidden)*
         #(#deprecated)*
