@@ -62,19 +62,20 @@ async def test_worker_registers_as_soon_as_it_is_connected(
         await asyncio.wait_for(registers.wait(), 10)
 
 
-async def test_attempts_do_not_overlap_within_the_time_that_each_one_has_needed(
-    relay: Relay, monkeypatch: pytest.MonkeyPatch
+async def test_attempts_do_not_overlap_within_the_time_that_each_upgrade_has_needed(
+    targets: dict[str, str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def slow_upgrade(_: object) -> bool:
         monkeypatch.setattr("rpcnet._reconnect.monotonic", lambda: time.monotonic() + 10)
         return True
 
-    relay.prelude = slow_upgrade
-    async with rpcnet.Client(relay.target, rpcnet.Config(development=True)) as client:
-        relay.new_links_flow = False
-        reconnecting = asyncio.create_task(client.reconnect())
-        await until(lambda: len(relay.links) > 1)
-        await asyncio.sleep(1)
-        assert len(relay.links) == 2
-        relay.resume()
-        await reconnecting
+    with Relay(targets["ws"]) as relay:
+        relay.prelude = slow_upgrade
+        async with rpcnet.Client(relay.target, rpcnet.Config(connect_timeout=OUTAGE)) as client:
+            relay.new_links_flow = False
+            reconnecting = asyncio.create_task(client.reconnect())
+            await until(lambda: len(relay.links) > 1)
+            await asyncio.sleep(1)
+            assert len(relay.links) == 2
+            relay.resume()
+            await reconnecting

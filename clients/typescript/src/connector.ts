@@ -159,16 +159,19 @@ export class Connector {
   /** Returns the time after which an attempt without an answer is joined by another one. */
   get #overlapTime(): number {
     const wanted = Math.min(Limit.overlap, this.#settings.backoffMax);
-    const expected = Math.max(this.#handshake, this.#fastestAttempt ?? 0);
-    return Math.max(wanted, Limit.overlapMin, this.#answerTime(expected));
+    const twoAttempts = Math.min(2 * (this.#fastestAttempt ?? 0), this.#hookTimeMax);
+    return Math.max(wanted, Limit.overlapMin, this.#answerTime(this.#handshake), twoAttempts);
+  }
+
+  /** Returns how long a hook may delay attempts. It may hang, and a balancer may send those to another replica. */
+  get #hookTimeMax(): number {
+    return this.#settings.connectTimeout / 2;
   }
 
   /** Starts the next attempt when it is due. */
   #schedule(): void {
     clearTimeout(this.#pauseTimer);
     if (!this.#lifecycle.needsConnection || this.#challenger) return;
-    // Another attempt would run the server's authentication hook again.
-    if ([...this.#attempts.keys()].some((attempt) => attempt.mux.peer)) return;
     const demand = this.#waiters.size > 0 ? Demand.urgent : this.#events.demand();
     if (demand === Demand.none) return;
     const isFirst = this.started === 1 && !this.#settings.waitForReady;
@@ -177,6 +180,8 @@ export class Connector {
     this.#pause ??= { ...this.#lifecycle.nextPause(now), since: now, factor: jitter() };
     let pause = this.#pause.factor * (demand === Demand.urgent ? this.#pause.wanted : this.#pause.idle);
     if (this.#attempts.size > 0) pause = Math.max(pause, this.#overlapTime);
+    // Another attempt would run the server's authentication hook again.
+    if ([...this.#attempts.keys()].some((attempt) => attempt.mux.peer)) pause = Math.max(pause, this.#hookTimeMax);
     const left = this.#pause.since + pause - now;
     if (left > 0) this.#pauseTimer = backgroundTimer(() => this.#schedule(), Math.ceil(left));
     else this.#attempt(now);
@@ -220,7 +225,7 @@ export class Connector {
     if (this.isClosed) {
       if (this.#connections.size === 0) this.#events.onClosed();
     } else if (startedAt !== undefined && !error && !connection.caller) {
-      this.#onAnswered(connection);
+      this.#onAnswered();
     } else if (startedAt !== undefined) {
       this.#attempts.delete(connection);
       if (error) this.#onFailed(connection, error);
@@ -246,8 +251,8 @@ export class Connector {
     this.#report(error);
   }
 
-  #onAnswered(connection: Connection): void {
-    for (const other of this.#attempts.keys()) if (other !== connection) this.#discard(other);
+  #onAnswered(): void {
+    for (const attempt of this.#attempts.keys()) if (!attempt.mux.peer) this.#discard(attempt);
   }
 
   #onGreeted(connection: Connection, startedAt: number): void {

@@ -90,7 +90,6 @@ class Dial:
             for route in routes:
                 opening = group.create_task(self._open(route))
                 await asyncio.wait([opening], timeout=_ADDRESS_DELAY)
-                await self._changed.until(lambda: self._opened or not self._answered)
                 if self._opened:
                     return
 
@@ -121,7 +120,6 @@ class Dial:
             if connection not in self._opened:
                 connection.abandon()
                 self._answered.discard(connection)
-                self._changed.set()
                 self._on_change()
 
     def _on_answer(self, connection: Connection) -> None:

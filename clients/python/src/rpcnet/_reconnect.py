@@ -51,7 +51,8 @@ class Reconnector:
         self._newest_failed = 0  # The number of an attempt, counted from 1.
         self._handshake = 0.0
         self._attempt_duration = 0.0  # Of the last success. Unlike `_handshake`, it includes a slow lookup or proxy.
-        self._fastest_attempt: float | None = None  # Unlike an outage, a slow hook is a part of each attempt.
+        # A hook before the upgrade of a WebSocket looks like an outage, but is a part of each attempt.
+        self._fastest_upgrade: float | None = None
         self._waiting_calls = 0
 
     def usable(self) -> Connection | None:
@@ -147,7 +148,7 @@ class Reconnector:
         paused_since = monotonic()
         while not self.usable():
             await self._pause(paused_since)
-            await self._changed.until(lambda: self.usable() or not self._answered_attempt())
+            await self._wait_for_hook()
             if self.usable():
                 return
             started_at = monotonic()
@@ -179,21 +180,32 @@ class Reconnector:
         del self._dials[attempt]
         self._changed.set()
 
-    def _answered_attempt(self) -> asyncio.Task[None] | None:
-        running = (attempt for attempt in self._attempts if not attempt.done())
-        return next((attempt for attempt in running if self._dials[attempt].is_answered()), None)
+    def _is_answered(self, attempt: asyncio.Task[None]) -> bool:
+        return not attempt.done() and self._dials[attempt].is_answered()
 
     def _on_dial_change(self) -> None:
-        if answered := self._answered_attempt():
-            self._attempts.remove(answered)
+        if answered := list(filter(self._is_answered, self._attempts)):
+            self._attempts = [attempt for attempt in self._attempts if attempt not in answered]
             self._cancel_attempts()
-            self._attempts = [answered]
+            self._attempts = answered
         self._changed.set()
+
+    def _hook_time_max(self) -> float:
+        """Returns how long a hook may delay attempts. It may hang, and a balancer may send those to another replica."""
+        return self.config.connect_timeout / 2
+
+    async def _wait_for_hook(self) -> None:
+        def is_over() -> bool:
+            return bool(self.usable()) or not any(map(self._is_answered, self._attempts))
+
+        if not is_over():
+            await wait(self._changed.until(is_over), self._hook_time_max())
 
     async def _wait_for_answer(self, attempt: asyncio.Task[None]) -> None:
         # The duration of a handshake is unknown at first.
         is_first = self._attempts_started == 1 and not self.config.wait_for_ready
-        patience = None if is_first else max(_HEDGE_DELAY, 2 * self._handshake, 2 * (self._fastest_attempt or 0))
+        two_upgrades = min(2 * (self._fastest_upgrade or 0), self._hook_time_max())
+        patience = None if is_first else max(_HEDGE_DELAY, 2 * self._handshake, two_upgrades)
         await wait(self._changed.until(lambda: attempt.done() or self.usable()), patience)
 
     async def _attempt(self, dial: Dial, number: int) -> None:
@@ -215,7 +227,8 @@ class Reconnector:
             raise
         self._handshake = handshake
         self._attempt_duration = duration
-        self._fastest_attempt = min(duration, self._fastest_attempt or duration)
+        if self.target.is_websocket:
+            self._fastest_upgrade = min(duration, self._fastest_upgrade or duration)
         self._adopt(connection)
 
     def _new_connection(self) -> Connection:

@@ -5,7 +5,7 @@ use std::{future::ready, sync::Arc, time::Duration};
 use futures::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use tokio::sync::Semaphore;
 
-use super::{Answers, Order, Overlap, connect};
+use super::{Answers, Order, Overlap, answers::hook_time_max, connect};
 use crate::{
     ClientConfig, RpcError, Target,
     carrier::CLOSING_TIME,
@@ -58,7 +58,9 @@ pub(in crate::client) async fn connect_hedged(
 ) -> Result<Established, RpcError> {
     let order = |overlap| Order { preferred: history.preferred(), overlap };
     let attempt = |overlap| connect(target, config, load_reports, order(overlap), answers);
-    let two_handshakes = 2 * history.expected_attempt_time();
+    let two_upgrades =
+        (2 * history.fastest_upgrade.unwrap_or_default()).min(hook_time_max(config.settings().connect_timeout));
+    let two_handshakes = two_upgrades.max(2 * history.handshake.unwrap_or_default());
     let (interval, overlap) = match attempts {
         Attempts::One => return attempt(Overlap::AfterHeadStart).await,
         // The silent connection has one of the server's two sockets.

@@ -35,7 +35,6 @@ pub(in crate::client) async fn connect(
 ) -> Result<Established, RpcError> {
     let limit = config.settings().connect_timeout;
     let started = Instant::now();
-    let answers = AttemptAnswers::new(answers);
     let attempt = ConnectAttempt { target, config, load_reports, order, answers, race: Mutex::default() };
     let mut failures = Vec::new();
     let connected = timeout(limit, attempt.connect_to_any(&mut failures)).await;
@@ -64,7 +63,7 @@ struct ConnectAttempt<'a> {
     load_reports: &'a LoadReports,
     #[cfg_attr(not(feature = "tcp"), expect(dead_code, reason = "QUIC is the only carrier"))]
     order: Order,
-    answers: AttemptAnswers<'a>,
+    answers: &'a Answers,
     race: Mutex<RaceFailures>,
 }
 
@@ -93,12 +92,14 @@ impl ConnectAttempt<'_> {
         let settings = self.config.settings();
         let name = &settings.transport.server_name.clone().unwrap_or_else(|| self.target.server_name());
         settings.transport.certificates.check().await;
-        let quic = || async { self.open(self.answers.dial(|| quic::connect(addr, name, config)).await?, name).await };
+        let answers = &AttemptAnswers::new(self.answers, addr, settings.connect_timeout);
+        let quic =
+            || async { self.open(answers.dial(|| quic::connect(addr, name, config)).await?, name, answers).await };
         #[cfg(feature = "tcp")]
         {
             let route = self.target.route();
             let dial = || crate::carrier::connect_stream(route, addr, name, config);
-            let stream = async { self.open(self.answers.dial(dial).await?, name).await };
+            let stream = async { self.open(answers.dial(dial).await?, name, answers).await };
             if *route != crate::target::TargetRoute::Any {
                 return stream.await;
             } else if settings.transport.has_tcp_fallback && !settings.connection.is_simulated() {
@@ -110,7 +111,12 @@ impl ConnectAttempt<'_> {
     }
 
     /// Starts the session on a new connection.
-    async fn open(&self, (carrier, acceptor): Connected, server_name: &str) -> Result<Arc<Connection>, RpcError> {
+    async fn open(
+        &self,
+        (carrier, acceptor): Connected,
+        server_name: &str,
+        answers: &AttemptAnswers<'_>,
+    ) -> Result<Arc<Connection>, RpcError> {
         let settings = self.config.settings();
         let chain = carrier.take_certificates();
         let direction = match settings.connection.is_duplex {
@@ -119,7 +125,7 @@ impl ConnectAttempt<'_> {
         };
         let watch = |permits| watch_certificates(settings, server_name, chain, permits);
         let calling = CallingSettings::of_client(settings, direction);
-        start_session((carrier, acceptor), calling, self.load_reports, &self.answers, watch).await
+        start_session((carrier, acceptor), calling, self.load_reports, answers, watch).await
     }
 
     #[cfg(feature = "tcp")]

@@ -36,9 +36,10 @@ impl Established {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct History {
     /// The [usual duration](Established::usual_handshake) of the last handshake.
-    handshake: Option<Duration>,
-    /// The whole duration of the fastest attempt. Unlike a wait for the server, a slow hook is a part of each attempt.
-    fastest_attempt: Option<Duration>,
+    pub(in crate::client) handshake: Option<Duration>,
+    /// The whole duration of the fastest attempt over WebSocket. A hook before the upgrade looks like a lost packet,
+    /// but is a part of each attempt.
+    pub(in crate::client) fastest_upgrade: Option<Duration>,
     /// The whole duration of the last successful attempt, which may include a slow lookup or proxy.
     pub(super) attempt_time: Duration,
     /// The number of consecutive QUIC connections that have become silent, and were not heard again.
@@ -51,11 +52,6 @@ impl History {
     /// Returns whether there has been a connection.
     pub fn has_connected(&self) -> bool {
         self.handshake.is_some()
-    }
-
-    /// Returns how long an attempt should take if the server is available.
-    pub(in crate::client) fn expected_attempt_time(&self) -> Duration {
-        self.handshake.max(self.fastest_attempt).unwrap_or_default()
     }
 
     /// Returns the carrier that gets a head start. Some firewalls pass a QUIC handshake, and drop the rest of the flow.
@@ -141,7 +137,10 @@ impl<O: Owner> Driver<O> {
     async fn follow(&mut self, established: Established) -> Option<Established> {
         self.history.handshake = Some(established.usual_handshake());
         self.history.attempt_time = established.handshake;
-        self.history.fastest_attempt = self.history.fastest_attempt.into_iter().chain([established.handshake]).min();
+        if established.connection.carrier() == Carrier::WebSocket {
+            let earlier = self.history.fastest_upgrade.unwrap_or(Duration::MAX);
+            self.history.fastest_upgrade = Some(earlier.min(established.handshake));
+        }
         let connection = established.connection;
         let health = Arc::clone(connection.health());
         let carrier = connection.carrier();

@@ -1,6 +1,7 @@
 //! A reconnection runs the server's authentication hook once, however long that takes.
 
 use std::{
+    future::pending,
     net::SocketAddr,
     sync::{
         Arc,
@@ -11,7 +12,7 @@ use std::{
 
 use rpcnet::{AnyChannel, User, prelude::*};
 use rpcnet_cluster::{ClusterClient, StaticWorkers, TestCluster, TestClusterBuilder};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::tokens::{MyTokens, TokensClient, TokensServer};
 
@@ -48,6 +49,26 @@ fn reconnect_logs_in_once() {
             client.reconnect().await?;
             assert_eq!(logins.load(Ordering::Relaxed), expected);
         }
+        Ok(())
+    });
+}
+
+#[test]
+fn hook_that_hangs_does_not_fail_a_reconnection() {
+    let cluster = TestCluster::builder().with_node("a", async |node| {
+        let logins = AtomicU32::new(0);
+        let config = node.server_config().with_bind_addr(([0, 0, 0, 0], PORT));
+        let server = Server::builder(config.build()?).authenticate(move |_| {
+            let hangs = logins.fetch_add(1, Ordering::Relaxed) == 1;
+            async move { if hangs { pending().await } else { Ok(User::named("ada")) } }
+        });
+        node.serve(&server.start().await?).await
+    });
+    cluster.run(async |cluster| {
+        let client = Client::connect(addr_of_server(&cluster), cluster.node().client_config().build()?).await?;
+        let began = Instant::now();
+        client.reconnect().await?;
+        assert!(began.elapsed() < Duration::from_secs(6), "{:?}", began.elapsed());
         Ok(())
     });
 }
