@@ -110,3 +110,17 @@ impl MethodBreakers {
 
 /// The most breakers of one worker. The number is limited because raw calls can use arbitrary method names.
 const KINDS_MAX: usize = 64;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failures_affect_neither_other_methods_nor_callers_that_wait_longer() {
+        let kind = |method, millis| CallKind::new(method, Duration::from_millis(millis));
+        let breakers = MethodBreakers::default();
+        (0..5).for_each(|_| breakers.on_failure(kind(1, 20), Time::ZERO, Time::ZERO));
+        let is_closed = |kind| breakers.with(kind, Breaker::is_closed);
+        assert_eq!([kind(1, 25), kind(1, 40), kind(2, 20)].map(is_closed), [Some(false), None, None]);
+    }
+}

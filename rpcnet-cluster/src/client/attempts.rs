@@ -33,7 +33,7 @@ pub(super) struct Attempts<'a> {
     pub(super) method_id: u64,
     /// Identifies both the method and the client's version of the service. See `UnaryCall::version_id`.
     pub(super) version_id: u64,
-    pub(super) kind: CallKind,
+    pub(super) kind: Option<CallKind>,
     /// The keys of the workers at which such calls fail, as of the last pick.
     pub(super) shunned: Vec<u64>,
     /// Whether the call is safe to retry even if its handler may already have run.
@@ -52,7 +52,7 @@ pub(super) struct Attempt<'a> {
     group: &'a Group,
     method: &'a str,
     version_id: u64,
-    kind: CallKind,
+    kind: Option<CallKind>,
     worker: &'a Worker,
     timed: Option<BorrowedCall<'a>>,
     number: u32,
@@ -69,7 +69,7 @@ impl<'a> Attempts<'a> {
     pub(super) fn new(
         channel: &'a ClusterChannel,
         (method, method_id, version_id): (&'a str, u64, u64),
-        kind: CallKind,
+        kind: Option<CallKind>,
         may_repeat: bool,
         instant: Instant,
     ) -> Result<Self, RpcError> {
@@ -136,7 +136,9 @@ impl<'a> Attempts<'a> {
         let method = self.method;
         let version_id = self.version_id;
         let kind = self.kind;
-        worker.stats().methods.on_call(kind, self.now);
+        if let Some(kind) = kind {
+            worker.stats().methods.on_call(kind, self.now);
+        }
         Attempt { shared, group, method, version_id, kind, worker, timed, number, hedge, error_class: None }
     }
 
@@ -257,7 +259,9 @@ impl Attempt<'_> {
             AttemptResult::Responded => timed.answered_at(),
             _ => self.shared.now(),
         };
-        result.record_for_method(self.worker, self.kind, began, now, outcome);
+        if let Some(kind) = self.kind {
+            result.record_for_method(self.worker, kind, began, now, outcome);
+        }
         if result.is_by_interceptor() || result.was_late_by_itself(self.worker, began, now) {
             // Discards the measured time, which says nothing about the worker.
             drop(timed);
@@ -332,7 +336,7 @@ mod tests {
         let group = &*group;
         let method = "";
         let version_id = 0;
-        let kind = CallKind::new(0, Duration::ZERO);
+        let kind = None;
         let attempt = Attempt {
             error_class: None,
             shared,

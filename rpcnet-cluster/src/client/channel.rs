@@ -1,6 +1,6 @@
 //! The channel that connects a generated client to the workers of a cluster.
 
-use std::{fmt, sync::Arc};
+use std::{fmt, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use rpcnet::{
@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     Filter, FilterError,
-    balance::{Balancer, Hedging, LoadBalancingStrategy, PickRequest, affinity_key},
+    balance::{Balancer, CallKind, Hedging, LoadBalancingStrategy, PickRequest, affinity_key},
     membership::Time,
 };
 
@@ -197,7 +197,9 @@ impl ClusterChannel {
             return Some((next, Some(admitted)));
         }
         let snapshot = attempts.group.snapshot();
-        attempts.shunned = snapshot.candidates().shunned_for(attempts.kind, &attempts.request(&snapshot));
+        if let Some(kind) = attempts.kind {
+            attempts.shunned = snapshot.candidates().shunned_for(kind, &attempts.request(&snapshot));
+        }
         let request = attempts.request(&snapshot);
         let mut picked = self.pick_from(&snapshot, request)?;
         if snapshot.has_better_than(&picked, attempts.method_id, &request) {
@@ -222,6 +224,12 @@ impl ClusterChannel {
 
     pub(super) fn affinity_key(&self) -> Option<u64> {
         self.inner.key
+    }
+
+    /// Returns the kind of a call for the breakers of methods, or `None` if it has a session. The failures of a session
+    /// gather at one worker, also if they are polls that end by their timeout.
+    pub(super) fn kind_of(&self, method_id: u64, timeout: Duration) -> Option<CallKind> {
+        self.inner.key.is_none().then(|| CallKind::new(method_id, timeout))
     }
 
     pub(super) fn wait_for_ready(&self) -> bool {

@@ -38,7 +38,7 @@ impl ClusterChannel {
                 picked = wait_for_slot(group, &sought) => picked,
             },
         };
-        let tracker = StreamTracker::new(self.handle(), group, &picked, call);
+        let tracker = StreamTracker::new(self, group, &picked, call);
         match picked.connection.start_in_own_slot(call, first).await {
             Ok((sink, receiver)) => {
                 call.record_attempt(picked.worker.key());

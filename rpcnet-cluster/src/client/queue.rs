@@ -173,7 +173,7 @@ impl ClusterChannel {
             version_id: attempts.version_id,
             is_stream: waiter.is_stream,
             avoided,
-            failing_kind: (!attempts.shunned.is_empty()).then_some(attempts.kind),
+            failing_kind: attempts.kind.filter(|_| !attempts.shunned.is_empty()),
             workers,
         };
         let found = group.queue.acquire(key, waiter, |key| key.suppliers(group, self.shared().clock)).await?;

@@ -34,10 +34,10 @@ impl ClusterChannel {
         call: &mut StreamingCall,
         first: Option<&[u8]>,
     ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
-        let handle = self.handle();
         let group = self.group()?;
         let method = (call.method(), call.method_id(), call.version_id());
-        let mut attempts = Attempts::new(self, method, kind_of(call), call.is_repeatable(), Instant::now())?;
+        let kind = self.kind_of(call.method_id(), call.response_timeout());
+        let mut attempts = Attempts::new(self, method, kind, call.is_repeatable(), Instant::now())?;
         if call.attempt_count() == 0 {
             attempts.admit()?;
         }
@@ -90,7 +90,7 @@ impl ClusterChannel {
                 Box::pin(self.find_permit(picked, &mut attempts, Waiter::streaming(call), &mut || bytes)).await?;
                 continue;
             };
-            let watch = StreamTracker::new(handle, group, &picked, call);
+            let watch = StreamTracker::new(self, group, &picked, call);
             match picked.connection.start_streaming(permit, call, first).await {
                 Ok((sink, receiver)) => {
                     call.record_attempt(picked.worker.key());
@@ -135,7 +135,7 @@ pub(super) struct StreamTracker {
     name: Arc<str>,
     method: &'static str,
     version_id: u64,
-    kind: CallKind,
+    kind: Option<CallKind>,
     number: u32,
     began: Time,
     /// Whether the response has not begun yet.
@@ -151,14 +151,16 @@ pub(super) struct StreamTracker {
 }
 
 impl StreamTracker {
-    pub(super) fn new(handle: &Arc<Handle>, group: &Arc<Group>, picked: &Picked, call: &StreamingCall) -> Self {
+    pub(super) fn new(channel: &ClusterChannel, group: &Arc<Group>, picked: &Picked, call: &StreamingCall) -> Self {
         let worker = &picked.worker;
         let missing = Arc::clone(&picked.connection.missing);
-        let handle = Arc::clone(handle);
+        let handle = Arc::clone(channel.handle());
         let group = Arc::clone(group);
         let began = handle.shared.now();
-        let kind = kind_of(call);
-        worker.stats().methods.on_call(kind, began);
+        let kind = channel.kind_of(call.method_id(), call.response_timeout());
+        if let Some(kind) = kind {
+            worker.stats().methods.on_call(kind, began);
+        }
         let (timed, lasting) = count(worker, began, call.has_single_response());
         let begins_by = if call.has_single_response() { call.deadline() } else { Some(call.start_deadline()) };
         let worker = worker.clone();
@@ -195,7 +197,9 @@ impl StreamTracker {
     fn on_start_or_failure(&mut self, outcome: CallOutcome, result: AttemptResult<'_>) {
         self.is_starting = false;
         let now = self.shared().now();
-        result.record_for_method(&self.worker, self.kind, self.began, now, outcome);
+        if let Some(kind) = self.kind {
+            result.record_for_method(&self.worker, kind, self.began, now, outcome);
+        }
         match self.timed.take() {
             // The caller ended the attempt, so the measured time says nothing about the worker.
             _ if result.is_by_interceptor() || result.was_late_by_itself(&self.worker, self.began, now) => {}
@@ -261,10 +265,6 @@ impl Drop for StreamTracker {
             self.on_start_or_failure(CallOutcome::Cancelled, AttemptResult::Cancelled);
         }
     }
-}
-
-fn kind_of(call: &StreamingCall) -> CallKind {
-    CallKind::new(call.method_id(), call.response_timeout())
 }
 
 /// Counts a new call as in flight. Also measures the time until its response begins, unless the call has a single

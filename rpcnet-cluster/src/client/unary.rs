@@ -22,7 +22,6 @@ use super::{
     retry_policy::Decision,
     worker_group::{Member, Picked},
 };
-use crate::balance::CallKind;
 
 impl ClusterChannel {
     /// Sends the call to a worker, and retries it at others as long as that is safe and useful.
@@ -33,7 +32,7 @@ impl ClusterChannel {
         request: AnyRequest<'_>,
     ) -> Result<Response, RpcError> {
         let method = (method, call.method_id(), call.version_id());
-        let kind = CallKind::new(call.method_id(), call.deadline().saturating_duration_since(call.started_at()));
+        let kind = self.kind_of(call.method_id(), call.deadline().saturating_duration_since(call.started_at()));
         let mut attempts = Attempts::new(self, method, kind, call.is_idempotent(), call.started_at())?;
         attempts.admit()?;
         let hedging = self.hedging(call, attempts.now);

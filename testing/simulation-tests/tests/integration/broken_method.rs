@@ -165,15 +165,15 @@ fn polls_that_end_by_their_timeout_stay_spread() {
 }
 
 #[test]
-fn short_timeouts_of_one_caller_do_not_move_the_calls_of_another() {
+fn polls_of_a_session_stay_with_its_worker() {
     workers(Fault::Hangs, &Arc::default()).run(async |cluster| {
         let _busy = busy_client(&cluster).await?;
-        let client = StoreClient::new(cluster.channel("role=store").with_affinity("ada"));
+        let client = StoreClient::new(cluster.channel("role=store").with_affinity("ada")).with_timeout(TIMEOUT);
         let usual = client.query().await?;
-        let impatient = client.with_timeout(WORK / 4);
-        assert!(join_all((0..8).map(|_| impatient.query())).await.iter().all(Result::is_err));
-        sleep(WORK).await;
-        assert_eq!(client.query().await?, usual);
+        for _ in 0..10 {
+            let error = client.poll().await.expect_err("no change").to_string();
+            assert!(error.contains(&format!("at {usual}:")), "{error}");
+        }
         Ok(())
     });
 }
