@@ -46,10 +46,12 @@ impl<'a> ValueMemory<'a> {
     /// Runs `decode`, and repeats it on a larger stack if the value is deeply nested.
     #[inline]
     pub(super) fn with_enough_stack<T>(&self, mut decode: impl FnMut() -> T) -> T {
+        let free = self.free.get();
+        let reserved = self.reserved.get();
         let mut result = decode();
         if self.depth.needs_larger_stack() {
             self.depth.on_larger_stacks(&mut || {
-                self.free.set(UNCOUNTED_BYTES + self.reserved.get());
+                self.free.set(free + (self.reserved.get() - reserved));
                 result = decode();
             });
         }
