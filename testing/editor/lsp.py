@@ -66,7 +66,8 @@ class Editor:
         opened = {**document, "languageId": "rust", "version": 1, "text": file.read_text()}
         self.send(method="textDocument/didOpen", params={"textDocument": opened})
         result = self.request("textDocument/diagnostic", textDocument=document)
-        return [f"{it['range']['start']['line'] + 1}: {it['message']}" for it in result["items"] if it["severity"] <= WARNING]
+        serious = (item for item in result["items"] if item["severity"] <= WARNING)
+        return [f"{item['range']['start']['line'] + 1}: {item['message']}" for item in serious]
 
     def hover(self, place: Place) -> str:
         result = self.request("textDocument/hover", **place.parameters())

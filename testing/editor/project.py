@@ -117,7 +117,14 @@ pub mod forbidding {
     }
 }
 """
-INVALID = "#[rpcnet::service]\npub trait Invalid {\n    async fn valid(&self);\n    fn invalid(&self);\n}\n\nfn main() {}\n"
+INVALID = """#[rpcnet::service]
+pub trait Invalid {
+    async fn valid(&self);
+    fn invalid(&self);
+}
+
+fn main() {}
+"""
 
 
 def api() -> str:
