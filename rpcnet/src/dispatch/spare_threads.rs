@@ -180,9 +180,9 @@ const OVERDUE_POLLS_MAX: usize = 32;
 const RESERVE: usize = 24;
 
 /// A method's first polls leave half of the free threads, also for the handlers that they may be waiting for. Its later
-/// polls leave an eighth.
+/// polls leave a tenth.
 const FIRST_POLLS_WEIGHT: usize = 1;
-const LATER_POLLS_WEIGHT: usize = 7;
+const LATER_POLLS_WEIGHT: usize = 9;
 
 /// The wait has a limit, because a handler may be blocked on a timer or a task, which only the shutdown ends.
 const SHUTDOWN_DELAY_MAX: Duration = Duration::from_secs(10);

@@ -127,7 +127,7 @@ async fn method_with_a_stalled_database_leaves_threads_for_another_one() {
         is_back: std::sync::OnceLock<()>,
     }
     // A handler blocks in its first poll, or in a later one.
-    for (waits_first, blocked_min) in [(false, 224), (true, 392)] {
+    for (waits_first, blocked_min) in [(false, 224), (true, 404)] {
         let database = Arc::<Database>::default();
         let stalled = Arc::clone(&database);
         let report = move |_| {
