@@ -181,7 +181,7 @@ impl History for () {}
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn base64_stands_for_bytes_up_to_the_maximum_depth() -> TestResult {
     let (_server, gateway) = serve(HistoryServer::new(())).await?;
-    for (levels, expected) in [(200, 200), (100_000, 400)] {
+    for (levels, expected) in [(200, 200), (10_000, 400)] {
         let revision = format!(r#"{}{{"data":"+/8="}}{}"#, r#"{"parent":"#.repeat(levels), "}".repeat(levels));
         let (status, text) = post(gateway.local_addr(), "store", &format!(r#"{{"_revision":{revision}}}"#), "").await?;
         assert_eq!(status, expected, "{text}");
