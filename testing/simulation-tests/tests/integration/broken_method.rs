@@ -4,7 +4,7 @@ use std::{
     future::pending,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU32, Ordering},
     },
     time::Duration,
 };
@@ -14,10 +14,10 @@ use rpcnet::{ErrorClass, HandlerError, prelude::*, stream};
 use rpcnet_cluster::{ClusterChannel, ServerBuilderExt, TestCluster, TestClusterBuilder};
 use tokio::time::{sleep, timeout};
 
-/// The methods return the name of their worker.
+/// The methods with a result return the name of their worker.
 #[rpcnet::service]
 trait Store {
-    async fn cached(&self) -> String;
+    async fn cached(&self);
     async fn query(&self) -> Result<String, HandlerError>;
     async fn scan(&self) -> Result<impl Stream<Item = Result<String, HandlerError>>, HandlerError>;
     /// Has one slot.
@@ -34,21 +34,28 @@ enum Fault {
     Fails,
 }
 
+/// The state of the worker [`BROKEN`].
+#[derive(Default)]
+struct Suspect {
+    is_broken: AtomicBool,
+    cache_hits: AtomicU32,
+}
+
 struct Worker {
     name: &'static str,
     fault: Fault,
-    is_broken: Arc<AtomicBool>,
+    suspect: Arc<Suspect>,
 }
 
 impl Store for Worker {
-    async fn cached(&self) -> String {
-        sleep(4 * WORK).await;
-        self.name.into()
+    async fn cached(&self) {
+        self.suspect.cache_hits.fetch_add(u32::from(self.name == BROKEN), Ordering::Relaxed);
+        sleep(6 * WORK).await;
     }
 
     async fn query(&self) -> Result<String, HandlerError> {
         match self.fault {
-            _ if self.name != BROKEN || !self.is_broken.load(Ordering::Relaxed) => {
+            _ if self.name != BROKEN || !self.suspect.is_broken.load(Ordering::Relaxed) => {
                 sleep(WORK).await;
                 Ok(self.name.into())
             }
@@ -66,11 +73,11 @@ impl Store for Worker {
     }
 }
 
-fn workers(fault: Fault, is_broken: &Arc<AtomicBool>) -> TestClusterBuilder {
+fn workers(fault: Fault, suspect: &Arc<Suspect>) -> TestClusterBuilder {
     [BROKEN, "b", "c"].into_iter().fold(TestCluster::builder(), |cluster, name| {
-        let is_broken = Arc::clone(is_broken);
+        let suspect = Arc::clone(suspect);
         cluster.with_node(name, async move |node| {
-            let worker = Worker { name, fault, is_broken: Arc::clone(&is_broken) };
+            let worker = Worker { name, fault, suspect: Arc::clone(&suspect) };
             let server = Server::builder(node.server_config().build()?).service(StoreServer::new(worker));
             let server = server.slots(1, ["Store.train"]);
             let server =
@@ -87,7 +94,8 @@ async fn busy_client(cluster: &TestCluster) -> Result<Client, RpcError> {
     let channel = cluster.channel("role=store");
     channel.wait_for_workers(3).await?;
     let client = StoreClient::new(channel).with_timeout(TIMEOUT);
-    for client in vec![client.clone(); 18] {
+    // Hanging queries would drive a few such calls away, and the whole worker would count as broken.
+    for client in vec![client.clone(); 45] {
         tokio::spawn(async move {
             loop {
                 client.cached().await.expect("the cache works");
@@ -108,17 +116,19 @@ async fn at_steady_rate(count: u32, call: impl AsyncFn() -> Option<String>) -> V
 }
 
 fn check(fault: Fault, call: impl AsyncFn(&Client) -> Option<String> + 'static) {
-    let is_broken = Arc::new(AtomicBool::new(true));
-    workers(fault, &is_broken).run(async move |cluster| {
+    let suspect = Arc::new(Suspect { is_broken: true.into(), ..Suspect::default() });
+    workers(fault, &suspect).run(async move |cluster| {
         let client = busy_client(&cluster).await?;
         let served = at_steady_rate(200, async || call(&client).await).await;
         let failed = served.iter().filter(|worker| worker.is_none()).count();
         // Five failures open the breaker. The others were in flight then, or are its probes.
         assert!(failed <= 16, "{failed} of 200 calls fail");
-        let cached = at_steady_rate(20, async || client.cached().await.ok()).await;
-        assert!(cached.contains(&Some(BROKEN.into())), "the worker loses its other methods: {cached:?}");
+        suspect.cache_hits.store(0, Ordering::Relaxed);
+        sleep(Duration::from_secs(2)).await;
+        let cache_hits = suspect.cache_hits.load(Ordering::Relaxed);
+        assert!(cache_hits >= 50, "the worker gets {cache_hits} of about 300 calls of its other method");
 
-        is_broken.store(false, Ordering::Relaxed);
+        suspect.is_broken.store(false, Ordering::Relaxed);
         let served = at_steady_rate(250, async || call(&client).await).await;
         let returned = served[150..].iter().filter(|worker| worker.as_deref() == Some(BROKEN)).count();
         assert!(returned >= 15, "the worker gets {returned} of 100 calls after its recovery");
@@ -148,7 +158,7 @@ fn worker_stops_getting_a_stream_that_never_starts() {
 
 #[test]
 fn worker_stops_getting_a_method_with_slots() {
-    check(Fault::Fails, async |client| client.train().await.ok());
+    check(Fault::Hangs, async |client| client.train().await.ok());
 }
 
 #[test]
