@@ -156,7 +156,7 @@ impl Candidates {
         }
     }
 
-    /// Applies the rules for the breakers of workers to those of one kind of calls.
+    /// Compares the workers' breakers for one kind of calls, by the same rules as their own breakers.
     #[cold]
     fn compare_breakers(&self, kind: CallKind, request: &PickRequest<'_>) -> Vec<u64> {
         let mut census = FailureCensus::default();

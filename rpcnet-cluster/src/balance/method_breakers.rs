@@ -1,6 +1,6 @@
 //! Circuit breakers for the single methods of a worker.
 //!
-//! A worker that has lost its database still answers from its cache. Those successes keep the worker's own breaker
+//! A worker that has lost its database still answers from its cache. These successes keep the worker's own breaker
 //! closed, and make the timeouts of its queries look like long polls.
 
 use std::{
