@@ -12,6 +12,7 @@ from typing import Any
 from . import _frames as wire
 from ._call import Call, Method, Options
 from ._connection import Connection, before_deadline
+from ._credit import FIRST_LIMIT, UNANNOUNCED_BYTES_MAX
 from ._errors import ErrorKind, Executed, RpcError, Status, Violation, expired, from_status
 from ._lane import Request
 from ._permits import Permits
@@ -23,6 +24,7 @@ Requests = AsyncIterable[Any] | Iterable[Any]
 Consumer = asyncio.Task[Any] | threading.Thread | None
 # Requests that are ready within this time share a write.
 _COALESCING_TIME = 0.001
+_WAITED_FOR_MEMORY = "the call was waiting for memory at the server: see `with_memory_budget`"
 
 
 class Attempt(ABC):
@@ -71,9 +73,13 @@ class Attempt(ABC):
 
 def unary_attempt(connection: Connection, call: Call, requests: Requests = ()) -> Attempt:
     """Creates an attempt of a call that returns a single value."""
-    if call.method.requests or len(call.message) > wire.PART_BYTES:
+    if call.method.requests or len(call.message) > wire.PART_BYTES or _waits_for_memory(connection, call):
         return StreamAttempt(connection, call, requests)
     return LaneAttempt(connection, call)
+
+
+def _waits_for_memory(connection: Connection, call: Call) -> bool:
+    return call.waits_for_memory and connection.lets_wait_for_memory(call)
 
 
 async def call_once(connection: Connection, method: Method[Any], arguments: object, options: Options) -> Any:
@@ -129,7 +135,7 @@ class LaneAttempt(Attempt):
 
 
 class StreamAttempt(Attempt):
-    """An attempt of a streaming call, or of a unary call with a large request."""
+    """An attempt of a streaming call, or of a unary call that has a large request or waits for memory."""
 
     def __init__(self, connection: Connection, call: Call, requests: Requests) -> None:
         super().__init__(connection, call)
@@ -137,6 +143,8 @@ class StreamAttempt(Attempt):
         self.consumer: Consumer = None  # The latest reader of the responses.
         self._requests = requests
         self._failure: Exception | None = None
+        self._withholds_message = _waits_for_memory(connection, call)  # Until the server's continue frame.
+        self._has_response_timeout = False  # Whether `_deadline` moves while the handler of an upload reads.
         self._deadline = call.start_deadline
         self._timer: asyncio.TimerHandle | None = None
         self._cleanup = ExitStack()
@@ -146,7 +154,9 @@ class StreamAttempt(Attempt):
     async def send(self) -> None:
         connection = self.connection
         call = self.call
-        is_unary = not (call.method.requests or call.method.streams_responses)
+        is_unary = call.is_unary()
+        if not is_unary:
+            await self._acquire(connection.streaming_permits)
         await self._acquire(connection.stream_permits)
         if is_unary:
             await self._acquire(connection.unary_permits)
@@ -155,8 +165,10 @@ class StreamAttempt(Attempt):
         self._cleanup.callback(stream.drop)
         self._cleanup.callback(lambda: None if stream.is_ending else stream.reset())
 
-        head = wire.frame(wire.REQUEST, call.head(0, call.start_deadline if is_unary else call.deadline))
-        stream.write((wire.CALL if is_unary else wire.STREAMING) + head + wire.message_frames(call.message))
+        if is_unary:
+            self._start_unary()
+        else:
+            self._start_streaming()
         if call.method.requests:
             # Requests that were taken from their source cannot be sent again.
             self.can_repeat = False
@@ -165,6 +177,43 @@ class StreamAttempt(Attempt):
         elif not is_unary:
             stream.write(wire.frame(wire.END))
         self._expire_at(call.start_deadline if is_unary or call.method.streams_responses else call.deadline)
+
+    def _start_unary(self) -> None:
+        call = self.call
+        stream = self._reader.stream
+        size_field = None
+        if self.connection.limits_requests:
+            size_field = wire.WAITING_FIELD if self._withholds_message else wire.SIZE_FIELD
+        stream.write(wire.CALL + wire.frame(wire.REQUEST, call.head(0, call.start_deadline, size_field)))
+        if not self._withholds_message:
+            stream.write(wire.message_frames(call.message))
+
+    def _start_streaming(self) -> None:
+        call = self.call
+        stream = self._reader.stream
+        if credits := self.connection.credits:
+            first_limit = FIRST_LIMIT if self.connection.limits_requests else None
+            self._cleanup.enter_context(credits.obeyed_by(stream, first_limit, self._on_grant))
+        stream.write(wire.STREAMING + wire.frame(wire.REQUEST, call.head(0, call.deadline)))
+        self._write_message(call.message)
+
+    def _write_message(self, message: bytes) -> None:
+        """Writes the arguments or a request of a streaming call."""
+        connection = self.connection
+        stream = self._reader.stream
+        if len(message) > UNANNOUNCED_BYTES_MAX and connection.limits_requests:
+            stream.write(wire.frame(wire.SIZE, wire.U32.pack(len(message))))
+        stream.write(wire.message_frames(message))
+        if stream.sent + len(stream.outbox) > stream.granted and connection.credits:
+            connection.credits.borrow_allowance(stream)
+
+    def _on_grant(self) -> None:
+        if self._has_response_timeout:
+            self._start_response_timeout()
+
+    def _start_response_timeout(self) -> None:
+        self._has_response_timeout = True
+        self._expire_at(monotonic() + self.connection.config.timeout)
 
     async def _acquire(self, permits: Permits) -> None:
         await self.connection.acquire(permits, self.call)
@@ -185,6 +234,12 @@ class StreamAttempt(Attempt):
         self._wakeup.set()
 
     async def _read_start(self) -> bytes:
+        if self._withholds_message:
+            kind, message = await self._read_permission()
+            if kind == wire.RESPONSE:
+                return message
+            self._withholds_message = False
+            self._reader.stream.write(wire.message_frames(self.call.message))
         kind, message = await self.read(wire.STARTED if self.call.method.streams_responses else wire.RESPONSE)
         if kind == wire.RESPONSE:
             return message
@@ -193,10 +248,26 @@ class StreamAttempt(Attempt):
             self._expire_at(self.call.deadline)
         return b""
 
+    async def _read_permission(self) -> tuple[int, bytes]:
+        """Waits until the server has memory for the message. Without it, the handler cannot have run."""
+        try:
+            return await self.read(wire.CONTINUE)
+        except RpcError as error:
+            if error.executed is Executed.MAYBE:
+                raise error.with_executed(Executed.NO) from None
+            raise
+
     async def read(self, expected: int) -> tuple[int, bytes]:
         """Returns the expected frame, or the message of a successful response."""
+        reader = self._reader
+        credits = self.connection.credits
+        kinds = (expected, wire.RESPONSE, wire.PROBE) if credits else (expected, wire.RESPONSE)
         try:
-            kind, payload = await self._reader.read(expected, wire.RESPONSE)
+            kind, payload = await reader.read(*kinds)
+            # Nothing reads ahead of the application, so it has taken all items before a probe.
+            while kind == wire.PROBE and credits:
+                credits.answer_probe(reader.stream)
+                kind, payload = await reader.read(*kinds)
             if kind == wire.STARTED:
                 fields, rest = wire.read_fields(payload, 0)
                 self.call.check(Status.OK, fields, rest)
@@ -233,7 +304,7 @@ class StreamAttempt(Attempt):
             async for request in requests if isinstance(requests, AsyncIterable) else _asynchronous(requests):
                 message = call.method.encode(codec, request)
                 self.connection.check_size(message)
-                stream.write(wire.message_frames(message))
+                self._write_message(message)
                 if monotonic() >= flush_at:
                     await stream.flush(len(message))
                     flush_at = monotonic() + _COALESCING_TIME
@@ -246,7 +317,7 @@ class StreamAttempt(Attempt):
             if not call.method.streams_responses and call.deadline == inf and await stream.drain(0):
                 # On a slow link, the last request arrives long after the socket has taken it.
                 await self.connection.mux.delivered()
-                self._expire_at(monotonic() + self.connection.config.timeout)
+                self._start_response_timeout()
         except RpcError as error:
             self._fail(error.with_executed(Executed.MAYBE) if error.executed is Executed.NO else error)
         except Exception as error:  # noqa: BLE001
@@ -264,7 +335,7 @@ class StreamAttempt(Attempt):
 
     def _expire(self, now: float) -> None:
         if now >= self._deadline:
-            self._fail(expired(Executed.MAYBE))
+            self._fail(expired(Executed.NO, _WAITED_FOR_MEMORY) if self._withholds_message else expired(Executed.MAYBE))
         else:
             self._expire_at(self._deadline)
 

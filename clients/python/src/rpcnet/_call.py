@@ -30,10 +30,12 @@ from ._frames import (
     REQUEST_HEAD,
     TICKET_ENTRY,
     TICKET_ONLY_ENTRY,
+    U32,
     U32_MAX,
     Metadata,
     read_fields,
     read_metadata,
+    with_field,
     write_fields,
 )
 from ._messages import Refusal, pack
@@ -147,6 +149,7 @@ class Context:
 
     def __post_init__(self) -> None:
         self._runs_to_end = False
+        self._origin: object = None  # The `Session.identity` of its connection.
         self._batch_entry: Entry | None = None  # Set if the handler has stopped waiting for a running batch.
         self._keep_slot: Callable[[], Callable[[], None]] | None = None
 
@@ -251,8 +254,11 @@ class Call:
         self.deadline = inf if timeout is None else monotonic() + timeout
         self._inherited: Metadata = {}
         self._repeated: Metadata = {}  # The server's entries that each resumption has.
+        self.origin: object = None  # Identifies the connection of the handler that makes this call.
+        self.waits_for_memory = False  # Set once a server has refused the call for lack of memory.
         context = CURRENT.get()
         if context and not context.has_ended:
+            self.origin = context._origin
             if not context._runs_to_end:
                 self.deadline = min(self.deadline, context.deadline or inf)
             self._inherited = context.propagated
@@ -285,12 +291,19 @@ class Call:
             if TICKET_ENTRY in entries:
                 self._repeated = {**self._repeated, TICKET_ENTRY: entries[TICKET_ENTRY]}
 
-    def head(self, id: int, deadline: float) -> bytes:
+    def is_unary(self) -> bool:
+        return not (self.method.requests or self.method.streams_responses)
+
+    def head(self, id: int, deadline: float, size_field: int | None = None) -> bytes:
+        """Returns the head of a request. `size_field` is the tag of a field for the size of the message."""
+        fields = self.fields
+        if size_field:
+            fields = with_field(fields, size_field, U32.pack(len(self.message)))
         time_left_ms = 0
         if deadline < inf:
             time_left = deadline - monotonic()
             time_left_ms = min(int(time_left * 1000) + 1, U32_MAX) if time_left > 0 else 1
-        return REQUEST_HEAD.pack(id, time_left_ms, self.method.id) + self.fields
+        return REQUEST_HEAD.pack(id, time_left_ms, self.method.id) + fields
 
     def permits_repeat(self, error: RpcError) -> bool:
         """Returns whether the call may use another connection after this error, and counts that attempt."""

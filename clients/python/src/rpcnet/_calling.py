@@ -8,7 +8,7 @@ from . import _schemas
 from ._attempts import Attempt
 from ._call import Call
 from ._connection import Connection, before_deadline
-from ._errors import ErrorKind, Executed, LostWorker, RpcError
+from ._errors import BudgetFull, ErrorKind, Executed, LostWorker, RpcError
 from ._owner import wrong_user
 from ._reconnect import Reconnector
 from ._retry import Verdict, verdict_for
@@ -68,12 +68,15 @@ def _repeats(reconnector: Reconnector, attempt: Attempt, error: RpcError) -> boo
         return attempt.can_repeat
     if not attempt.can_repeat:
         return False
+    if isinstance(error, BudgetFull) and attempt.connection.lets_wait_for_memory(attempt.call):
+        attempt.call.waits_for_memory = True
+        return True
     if isinstance(error, LostWorker):
         return attempt.call.permits_repeat(error)
     if error.kind in (ErrorKind.CONNECTION, ErrorKind.DRAINING):
         # The status of a response can precede the go-away.
         attempt.connection.retire(error)
-    # A call is never repeated on the connection that has failed it.
+    # Otherwise, a call is never repeated on the connection that has failed it.
     return attempt.connection.refusal is not None and attempt.call.permits_repeat(error)
 
 

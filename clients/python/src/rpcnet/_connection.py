@@ -10,6 +10,7 @@ from . import _frames as wire
 from ._call import Call, Schema
 from ._carriers import Socket
 from ._config import Config, announced_idle_timeout
+from ._credit import Credits
 from ._errors import ErrorKind, Executed, RpcError, Status, Violation, closed, expired, from_status, lost
 from ._frames import Reader
 from ._host import Host
@@ -77,7 +78,10 @@ class Connection:
         self.lane: Lane | None = None
         self.attempts: set[InFlight] = set()
         self.unary_permits = Permits(1)
-        self.stream_permits = Permits(1)
+        self.stream_permits = Permits(1)  # For all calls with a stream of their own.
+        self.streaming_permits = Permits(1)  # Fewer, so that streaming calls leave streams for unary ones.
+        self.credits: Credits | None = None  # Set if the server obeys credit.
+        self.limits_requests = False  # Whether the server grants credit, and lets calls wait for memory.
         self.refusal: RpcError | None = None
         self.retired = asyncio.Event()
         self.is_replaced = False
@@ -100,7 +104,7 @@ class Connection:
         serves = bool(self.session.host.handlers)
         self._control = await self.mux.open()
         on_answer()
-        self._control.write(wire.CONTROL + wire.hello(0, bytes_max, serves, wire.WANTS_SCHEMAS))
+        self._control.write(wire.CONTROL + wire.hello(0, bytes_max, serves, wire.WANTS_SCHEMAS | wire.OBEYS_CREDIT))
         sent_at = monotonic()
         _, hello = await Reader(self._control).read(wire.HELLO)
         self.mux.liveness.on_round_trip(monotonic() - sent_at)
@@ -111,13 +115,17 @@ class Connection:
         is_duplex = bool(features & wire.DUPLEX)
         self.fingerprints = wire.read_fingerprints(hello)
         self._request_bytes_max = min(peer_bytes_max, bytes_max)
-        self._control.write(b"", is_last=not (serves and is_duplex))
+        if features & wire.OBEYS_CREDIT:
+            self.credits = Credits(self._control)
+            self.limits_requests = bool(features & wire.LIMITS_REQUESTS)
+        self._control.write(b"", is_last=not (self.credits or (serves and is_duplex)))
 
         stream = await self.mux.open()
         stream.on_end = lambda: self.retire(lost("the server has ended the lane"))
         streams = self.mux.peer.bidirectional_streams
         reserve = _CONTROL_AND_LANES + max(streams // 10, _CALL_STREAMS)
-        self.stream_permits = Permits(max(1, streams - reserve))
+        self.stream_permits = Permits(max(1, streams - reserve + _CALL_STREAMS))
+        self.streaming_permits = Permits(max(1, streams - reserve))
         self.unary_permits = Permits(max(1, calls_max))
         self.lane = Lane(stream, self.unary_permits, bytes_max)
         self._is_duplex = serves and is_duplex
@@ -146,6 +154,10 @@ class Connection:
         is_valid = len(call.message) <= self._request_bytes_max and monotonic() < call.start_deadline
         return is_valid and call.owner.admit(self.login) and self.unary_permits.try_acquire()
 
+    def lets_wait_for_memory(self, call: Call) -> bool:
+        """Returns whether a call can wait here. A callback cannot: the calls that wait for it may hold the memory."""
+        return self.limits_requests and call.is_unary() and call.origin is not self.session.identity
+
     def differing_schema(self, call: Call) -> Schema | None:
         """Returns the schema of a call if the server has another version of it, unless that is known to fit."""
         schema = call.method.schema
@@ -167,6 +179,7 @@ class Connection:
             self.retired.set()
             self.unary_permits.release()
             self.stream_permits.release()
+            self.streaming_permits.release()
             self._on_change(self)
         self._close_if_done()
 
@@ -274,9 +287,14 @@ class Connection:
     async def _read_control(self) -> None:
         reader = Reader(self._control)
         while True:
-            await reader.read(wire.GO_AWAY)
-            self._has_go_away = True
-            self.retire(from_status(Status.DRAINING))
+            kind, payload = await reader.read(wire.GO_AWAY, wire.CREDIT, wire.ALLOWANCE)
+            if kind == wire.GO_AWAY:
+                self._has_go_away = True
+                self.retire(from_status(Status.DRAINING))
+            elif self.credits and kind == wire.CREDIT:
+                self.credits.on_grant(payload)
+            elif self.credits:
+                self.credits.on_allowance(payload)
 
     def _accept(self, stream: Stream) -> None:
         self._spawn(self._read_stream(Reader(stream, self.config.max_message_size)))

@@ -10,6 +10,7 @@ _TEXT_MAX = 1024
 # The flags that a director adds to a failure.
 _OF_WORKER = 0x01
 _UNCERTAIN = 0x02
+_BUDGET_FULL = b"memory budget full: see `with_memory_budget`"
 _INVALID_ARGUMENT = re.compile("invalid argument `([^`]+)`: (.*)")
 
 
@@ -107,6 +108,10 @@ class LostWorker(RpcError):
     """A director has lost the call's worker. The connection to the director is intact."""
 
 
+class BudgetFull(RpcError):
+    """The server has refused a call for lack of memory. A unary call can be repeated to wait for it."""
+
+
 class Violation(RpcError):
     """Input that violates the protocol. It closes the connection with `code`."""
 
@@ -166,6 +171,8 @@ def from_status(status: int, detail: bytes = b"", forwarded: bytes = b"") -> Rpc
     flags = forwarded[0] if forwarded else 0
     executed = Executed.MAYBE if flags & _UNCERTAIN else _executed(status)
     error_type = LostWorker if status == Status.STOPPED and flags & _OF_WORKER else RpcError
+    if status == Status.OVERLOADED and detail == _BUDGET_FULL and executed is Executed.NO:
+        error_type = BudgetFull
     return error_type(kind, executed, f"{message} ({text})" if text else message)
 
 

@@ -24,6 +24,8 @@ OFFER = 0x06
 DEMAND = 0x07
 LOGIN = 0x08
 LOOKUP = 0x0A
+CREDIT = 0x0B
+ALLOWANCE = 0x0C
 CANCEL = 0x12
 LOAD = 0x14
 HELLO = 0x81
@@ -35,6 +37,9 @@ STARTED = 0x93
 FRAGMENT = 0xA0
 MESSAGE = 0xA1
 END = 0xA2
+SIZE = 0xA3
+PROBE = 0xA4
+CONTINUE = 0xA5
 # Results of `Reader.read` that are not on the wire: the end of the stream, and a message above the limit.
 FINISHED = 0x100
 TOO_LARGE = 0x101
@@ -48,11 +53,16 @@ DUPLEX = 1 << 4
 SLOTS = 1 << 5
 HAS_LOGIN = 1 << 6
 LOOKUPS = 1 << 8
+OBEYS_CREDIT = 1 << 9
+LIMITS_REQUESTS = 1 << 10
 
 METADATA_FIELD = 0x01
 CLASS_FIELD = 0x07
 FORWARDED_FIELD = 0x0A
 USER_FIELD = 0x09
+SIZE_FIELD = 0x0B
+WAITING_FIELD = 0x0C
+CREDIT_FIELD = 0x0D
 OWNER_ENTRY = "rpcnet-owner"
 TICKET_ENTRY = "rpcnet-ticket"
 TICKET_ONLY_ENTRY = "rpcnet-ticket-only"
@@ -82,7 +92,9 @@ def frame(kind: int, payload: bytes = b"") -> bytes:
 
 
 def message_frames(message: bytes) -> bytes:
-    parts = [message[at : at + PART_BYTES] for at in range(0, len(message) or 1, PART_BYTES)]
+    if len(message) <= PART_BYTES:
+        return frame(MESSAGE, message)
+    parts = [message[at : at + PART_BYTES] for at in range(0, len(message), PART_BYTES)]
     return b"".join([frame(FRAGMENT, part) for part in parts[:-1]] + [frame(MESSAGE, parts[-1])])
 
 
@@ -159,6 +171,12 @@ def write_fields(metadata: Metadata, propagated: Metadata | None = None, error_c
     fields = _FIELD.pack(METADATA_FIELD, len(data)) + data if data else b""
     fields += _FIELD.pack(CLASS_FIELD, 1) + bytes([error_class]) if error_class else b""
     return _FIELD.pack(1, len(fields)) + fields
+
+
+def with_field(fields: bytes, tag: int, value: bytes) -> bytes:
+    """Appends a field to the result of `write_fields`."""
+    data = fields[_FIELD.size :] + _FIELD.pack(tag, len(value)) + value
+    return _FIELD.pack(1, len(data)) + data
 
 
 def read_fields(payload: bytes, at: int) -> tuple[dict[int, bytes], bytes]:

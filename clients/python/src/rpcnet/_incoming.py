@@ -6,6 +6,7 @@ import logging
 from collections.abc import AsyncIterable, Awaitable, Callable, Generator, Iterable
 from contextlib import aclosing, nullcontext, suppress
 from enum import Enum, auto
+from functools import partial
 from math import inf
 from time import monotonic
 from typing import TYPE_CHECKING, Any
@@ -21,6 +22,7 @@ from ._host import Handler
 from ._identity import is_allowed
 from ._mux import QUEUED_BYTES, Stream
 from ._places import Place
+from ._progress import Progress
 from ._requests import RequestStream
 from ._slots import Pool, Slot
 from ._stacks import stack_of_call
@@ -57,7 +59,9 @@ class Incoming:
 
     _is_watched = False
 
-    def __init__(self, session: "Session", request: bytes, reader: Reader | None = None) -> None:
+    def __init__(
+        self, session: "Session", request: bytes, reader: Reader | None = None, is_streaming: bool = False
+    ) -> None:
         self._id, time_left_ms, method_id = wire.unpack(wire.REQUEST_HEAD, request)
         fields, self._message = wire.read_fields(request, wire.REQUEST_HEAD.size)
         time_left = time_left_ms / 1000
@@ -66,6 +70,13 @@ class Incoming:
         self._session = session
         self._reader = reader
         self._context = Context(*wire.read_metadata(fields), deadline)
+        self._context._origin = session.identity
+        self._is_streaming = is_streaming
+        # The first limit of the responses, if they need credit.
+        self.first_limit: int | None = None
+        if is_streaming and session.credits and wire.CREDIT_FIELD in fields:
+            self.first_limit = wire.unpack(wire.U32, fields[wire.CREDIT_FIELD])[0]
+        self._progress: Progress | None = None
         self._claimed_user = fields.get(wire.USER_FIELD)
         self._handler = session.host.handlers.get(method_id)
         self._intercepted: IncomingCall | None = None
@@ -76,10 +87,10 @@ class Incoming:
         self._response = b""  # The result of `_entry`, once it is encoded.
         self._task: asyncio.Task[Any] | None = None
         self._status: Status | None = None  # Why the call was refused or cancelled.
-        session.count_unanswered(1)
+        session.count_unanswered(1, is_streaming)
         if session.is_refusing:
             self._status = Status.DRAINING
-        elif session.unanswered > session.calls_max:
+        elif session.exceeds_calls_max(is_streaming):
             self._status = Status.OVERLOADED
         elif fields and max(fields) >= wire.CRITICAL:
             self._status = Status.UNSUPPORTED
@@ -133,7 +144,7 @@ class Incoming:
         if handler.pool and not handler.pool.has_free_slot():
             return None
         try:
-            self._check(is_streaming=False)
+            self._check()
             self._entry = handler.submit(*self._decode(handler.method, self._message))
         except Exception:  # noqa: BLE001 - `serve_lane` meets the same failure, and reports it.
             return None
@@ -161,7 +172,7 @@ class Incoming:
 
     async def serve_lane(self, lane: Stream, free_id: Callable[[], object]) -> None:
         """Responds on the lane, or on a new stream if the response is large."""
-        head, message = await self._respond(is_streaming=False)
+        head, message = await self._respond()
         stream = lane
         if len(message) <= wire.PART_BYTES:
             last = frame(wire.RESPONSE, head + message)
@@ -180,28 +191,28 @@ class Incoming:
         stream.write(last, is_last=stream is not lane)
         await stream.drain(0)
 
-    async def serve_stream(self, stream: Stream, is_streaming: bool) -> None:
+    async def serve_stream(self, stream: Stream) -> None:
         """Responds on the call's own stream."""
 
         def watch() -> None:
-            if stream.was_reset or stream.is_reset or (stream.has_ended and not is_streaming):
+            if stream.was_reset or stream.is_reset or (stream.has_ended and not self._is_streaming):
                 self.cancel(Status.CANCELLED)
 
         stream.on_end = watch
         watch()
-        head, message = await self._respond(is_streaming)
+        head, message = await self._respond()
         stream.write(frame(wire.RESPONSE, head) + wire.message_frames(message), is_last=True)
         stream.drop()
         await stream.drain(0)
 
-    async def _respond(self, is_streaming: bool) -> tuple[bytes, bytes]:
+    async def _respond(self) -> tuple[bytes, bytes]:
         """Runs the handler. Returns the head and the message of the response, whatever happens."""
         self._task = asyncio.current_task()
         CURRENT.set(self._context)
         fields = wire.NO_FIELDS
         returned: ApplicationError[object] | None = None
         try:
-            handler = self._check(is_streaming)
+            handler = self._check()
             error_class = None
             try:
                 message = await self._intercept(handler)
@@ -245,7 +256,9 @@ class Incoming:
         self._stage = _Stage.ENDED
         self._task = None
         self._context.has_ended = True
-        self._session.count_unanswered(-1)
+        self._session.count_unanswered(-1, self._is_streaming)
+        if self._progress:
+            self._progress.end()
         if self._slot:
             self._slot.end_call()
         if self._stream_call:
@@ -253,8 +266,11 @@ class Incoming:
         if (self._slot or self._stream_call) and self._is_working():
             self._watch()
 
-    def _check(self, is_streaming: bool) -> Handler:
+    def _check(self) -> Handler:
         """Returns the handler, if the call may run."""
+        is_streaming = self._is_streaming
+        if self._status is Status.OVERLOADED:
+            raise Failed(self._status, f"the connection has {self._session.calls_max} calls: see `Config.max_calls`")
         if self._status:
             raise Failed(self._status)
         if not self._handler:
@@ -364,7 +380,9 @@ class Incoming:
         if method.requests:
             # The caller may send its first request only after the start.
             on_blocking_read = self._start if method.streams_responses else lambda: None
-            arguments.append(RequestStream(method, reader, on_blocking_read))
+            if (credits := self._session.credits) and not method.streams_responses:
+                self._progress = Progress(partial(credits.report_progress, reader.stream))
+            arguments.append(RequestStream(method, reader, on_blocking_read, self._progress))
         return arguments
 
     async def _send_from_thread(self, method: Method[Any], items: Iterable[object], thread: WorkThread) -> bytes:

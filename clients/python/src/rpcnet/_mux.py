@@ -20,8 +20,7 @@ _WINDOW = 1 << 20
 QUEUED_BYTES = 256 << 10
 _BATCH_BYTES = 64 << 10
 _FRAME_DATA_BYTES = RECORD_BYTES - 32
-# The connection has no window of its own, so that unread streams cannot block the others.
-_UNLIMITED = (1 << 62) - 1
+UNLIMITED = (1 << 62) - 1
 _INCOMING_CALL_STREAMS = 1156
 _INCOMING_RESPONSE_STREAMS = 1024
 # After this time without a reception, the event loop may have been blocked, and the peer's close may be unread.
@@ -63,6 +62,7 @@ class Stream:
         self.writable = Signal()
         self.sent = 0
         self.credit = credit
+        self.granted = UNLIMITED  # The limit from rpcnet's credit frames, which applies as well.
         self.is_ending = only_receives  # Nothing more is written.
         self.is_end_sent = only_receives
         self.is_reset = False
@@ -72,6 +72,13 @@ class Stream:
             self.outbox += data
             self.is_ending = is_last
             self.mux.schedule(self)
+
+    def grant(self, limit: int) -> None:
+        """Raises `granted`."""
+        if limit > self.granted:
+            self.granted = limit
+            if self.outbox:
+                self.mux.schedule(self)
 
     async def drain(self, bytes_max: int = QUEUED_BYTES) -> bool:
         """Waits until at most `bytes_max` bytes are unsent. Returns whether the stream can still deliver data."""
@@ -170,7 +177,8 @@ class Mux:
         self._is_pong_due = False
         self._unsent_parameters = Parameters(
             idle_timeout_ms=ceil(idle_timeout * 1000),
-            connection_window=_UNLIMITED,
+            # The connection has no window of its own, so that unread streams cannot block the others.
+            connection_window=UNLIMITED,
             own_stream_window=_WINDOW,
             peer_stream_window=_WINDOW,
             unidirectional_window=_WINDOW,
@@ -464,7 +472,7 @@ class Mux:
             stream.limit = stream.received - len(stream.inbox) + _WINDOW
             frames.append(varints(qmux.MAX_STREAM_DATA, stream.id, stream.limit))
 
-        stream_credit = stream.credit - stream.sent
+        stream_credit = min(stream.credit, stream.granted) - stream.sent
         connection_credit = self._credit - self._pacing.sent
         allowance = self._pacing.allowance(len(stream.outbox))
         if stream.outbox and not allowance:

@@ -3,13 +3,17 @@
 import asyncio
 import threading
 from collections.abc import AsyncIterator, Callable, Iterator
+from time import monotonic
 from typing import Any, TypeVar
 
 from . import _frames as wire
 from ._call import Method
 from ._errors import ErrorKind, Executed, RpcError
+from ._progress import Progress
 
 T_co = TypeVar("T_co", covariant=True)
+# How long a handler may take requests that have already arrived before the event loop runs.
+_TURN_TIME = 0.01
 
 
 class RequestStream(AsyncIterator[T_co], Iterator[T_co]):
@@ -18,12 +22,20 @@ class RequestStream(AsyncIterator[T_co], Iterator[T_co]):
     Unlike a generator, it does not look complete after a failed or cancelled read.
     """
 
-    def __init__(self, method: Method[Any], reader: wire.Reader, on_blocking_read: Callable[[], None]) -> None:
+    def __init__(
+        self,
+        method: Method[Any],
+        reader: wire.Reader,
+        on_blocking_read: Callable[[], None],
+        progress: Progress | None = None,
+    ) -> None:
         assert method.requests
         self._method = method
         self._codec = method.requests
         self._reader = reader
         self._on_blocking_read = on_blocking_read
+        self._progress = progress
+        self._yield_at = monotonic() + _TURN_TIME
         self._loop_thread = threading.get_ident()
         self._turn = asyncio.Lock()
         self._end: Exception | None = None
@@ -51,6 +63,13 @@ class RequestStream(AsyncIterator[T_co], Iterator[T_co]):
         return await anext(self)
 
     async def _read(self) -> T_co:
+        if self._reader.stream.inbox:
+            if self._progress:
+                self._progress.on_read()
+            # A handler that computes between its reads would otherwise hold up all other calls, and the reports.
+            if monotonic() >= self._yield_at:
+                await asyncio.sleep(0)
+                self._yield_at = monotonic() + _TURN_TIME
         kind, message = await self._reader.read(wire.MESSAGE, wire.END)
         if kind == wire.END:
             raise StopAsyncIteration

@@ -3,12 +3,14 @@
 import asyncio
 import logging
 from collections.abc import Callable, Coroutine
+from contextlib import nullcontext
 from functools import partial
 from math import inf
 from time import monotonic
 
 from . import _frames as wire
 from ._config import DEFAULT_MAX_CALLS, Config
+from ._credit import Credits
 from ._errors import Status, Violation
 from ._executor import watch_default_executor
 from ._frames import Reader, frame
@@ -37,6 +39,8 @@ class Session:
         self.calls: set[Incoming] = set()
         self.calls_max = config.max_calls
         self.unanswered = 0
+        self.identity = object()  # Tells the calls that handlers make on this connection from those on others.
+        self.credits: Credits | None = None  # Set if the server obeys credit.
         self.response_bytes_max = 0
         self.is_refusing = False
         self.is_peer_done = False
@@ -44,6 +48,7 @@ class Session:
         self._changed = Signal()
         # All calls share one timer.
         self._alarm = Alarm(self._expire)
+        self._unanswered_streaming = 0
         self._lanes = 0
         self._sending_lanes: set[Stream] = set()
         self._wants_load = False
@@ -75,10 +80,19 @@ class Session:
         """Waits until the last call has ended."""
         await self._changed.until(lambda: not self.calls and (self.is_refusing or self.is_peer_done))
 
-    def count_unanswered(self, change: int) -> None:
+    def count_unanswered(self, change: int, is_streaming: bool) -> None:
         """Records that a call has arrived, or that its handler has ended."""
         self.unanswered += change
         self.host.unanswered += change
+        if is_streaming:
+            self._unanswered_streaming += change
+
+    def exceeds_calls_max(self, is_streaming: bool) -> bool:
+        """Returns whether the call that has just arrived must be refused."""
+        if self.config.max_calls != DEFAULT_MAX_CALLS:
+            return self.unanswered > self.calls_max
+        # A caller applies the announced limit only to its unary calls. The limit of streams bounds the others.
+        return not is_streaming and self.unanswered - self._unanswered_streaming > self.calls_max
 
     def report_load(self, lane: Stream) -> None:
         """Lets the load follow the responses of this iteration of the loop. Must precede each response."""
@@ -96,22 +110,30 @@ class Session:
         elif kind == wire.LANE and is_permitted and self._lanes < _LANES_MAX:
             await self._serve_lane(reader)
         elif kind in (wire.CALL, wire.STREAMING) and is_permitted:
-            call = Incoming(self, (await reader.read(wire.REQUEST))[1], reader)
-            self._add(call)
-            await self._spawn(call, call.serve_stream(reader.stream, kind == wire.STREAMING))
+            await self._serve_call(reader, is_streaming=kind == wire.STREAMING)
         else:
             raise Violation("unexpected stream")
+
+    async def _serve_call(self, reader: Reader, is_streaming: bool) -> None:
+        _, request = await reader.read(wire.REQUEST)
+        call = Incoming(self, request, reader, is_streaming)
+        self._add(call)
+        with self.credits.obeyed_by(reader.stream, call.first_limit) if self.credits else nullcontext():
+            await self._spawn(call, call.serve_stream(reader.stream))
 
     async def _serve_control(self, reader: Reader) -> None:
         _, hello = await reader.read(wire.HELLO)
         lending = self._greet(reader.stream, hello)
         try:
             while True:
-                kind, payload = await reader.read(wire.PING, wire.DEMAND, wire.LOOKUP, wire.FINISHED)
+                kind, payload = await reader.read(wire.PING, wire.DEMAND, wire.LOOKUP, wire.CREDIT, wire.FINISHED)
                 if kind == wire.FINISHED:
                     break
                 if kind == wire.PING:
                     reader.stream.write(frame(wire.PONG, payload))
+                elif kind == wire.CREDIT:
+                    if self.credits:
+                        self.credits.on_grant(payload)
                 elif lending and kind == wire.LOOKUP:
                     lending.on_lookup(payload)
                 elif lending:
@@ -136,7 +158,10 @@ class Session:
         accepted = wire.SLOTS | wire.LOOKUPS if slots and features & wire.SLOTS else 0
         if accepted:
             self.calls_max = max(self.calls_max, DEFAULT_MAX_CALLS, _CALLS_PER_SLOT * slots)
-        control.write(wire.hello(self.calls_max, self.config.max_message_size, is_duplex=True, features=accepted))
+        if features & wire.OBEYS_CREDIT:
+            self.credits = Credits(control)
+        announced = accepted | (features & wire.OBEYS_CREDIT)
+        control.write(wire.hello(self.calls_max, self.config.max_message_size, is_duplex=True, features=announced))
         return Lending(self.host.pools, self, control) if accepted else None
 
     async def _serve_lane(self, reader: Reader) -> None:
