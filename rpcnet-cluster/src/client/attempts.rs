@@ -167,6 +167,20 @@ impl<'a> Attempts<'a> {
         self.state.on_refused(&picked.worker, reason, picked.connection.is_open());
     }
 
+    /// Records that a worker has no memory for the call now. Returns whether another one should be tried. Otherwise, all
+    /// of them are candidates again, because the call can wait at any.
+    pub(super) fn leave_full_worker(&mut self, picked: &Picked, reason: RpcError) -> bool {
+        self.refresh_clock();
+        self.state.on_refused(&picked.worker, reason, false);
+        let tried = self.state.tried();
+        let has_other = tried.keys().len() < self.shared.settings.attempts_max as usize
+            && self.group.snapshot().availability(self.version_id, tried) == Availability::Available;
+        if !has_other {
+            self.state.reset_skipped();
+        }
+        has_other
+    }
+
     /// Records that the call was not sent to this worker.
     pub(super) fn on_not_sent(&mut self, picked: &Picked, reason: RpcError) {
         self.before_redispatch(picked, &reason);

@@ -100,7 +100,7 @@ impl ClusterChannel {
                 hedging.on_response(now, now.since(began));
             }
             let picked = second.as_ref().unwrap_or(&picked);
-            if let Some(result) = attempts.apply(picked, decision) {
+            if let Some(result) = attempts.apply(call, picked, decision) {
                 return result.map_err(|error| picked.explain(error, call.timeline()));
             }
             call.timeline().end_attempt();
@@ -113,7 +113,7 @@ impl ClusterChannel {
 impl Attempts<'_> {
     /// Applies the decision about an attempt. Returns the result of the call, or `None` if another attempt should be
     /// made.
-    fn apply(&mut self, picked: &Picked, decision: Decision) -> Option<Result<Response, RpcError>> {
+    fn apply(&mut self, call: &UnaryCall, picked: &Picked, decision: Decision) -> Option<Result<Response, RpcError>> {
         match decision {
             Decision::Done(Ok(answer)) if answer.is_ok() || self.state.is_clean() && !answer.missed_deadline() => {
                 Some(Ok(answer))
@@ -125,6 +125,12 @@ impl Attempts<'_> {
             }
             Decision::Redispatch(error) => {
                 self.on_refused(picked, error);
+                None
+            }
+            Decision::Retry(error, _) if picked.connection.can_wait_after(&error) => {
+                if !self.leave_full_worker(picked, error) {
+                    call.wait_for_memory();
+                }
                 None
             }
             Decision::Retry(error, answer) => {

@@ -569,6 +569,12 @@ impl Context {
         enter(&mut Some(self.clone()), scope)
     }
 
+    /// Returns whether the server with this lifecycle has received the call.
+    #[cfg(not(browser))]
+    pub(crate) fn is_served_by(&self, server: &Arc<Lifecycle>) -> bool {
+        self.inner.origin.server.as_ref().is_some_and(|own| Arc::ptr_eq(own, server))
+    }
+
     /// Returns the memory budget of the client whose call the current handler serves. `None` for in-process calls.
     pub(crate) fn client_memory() -> Option<Weak<dyn ClientMemory>> {
         CURRENT.with_borrow(|current| current.as_ref()?.inner.origin.memory.clone())

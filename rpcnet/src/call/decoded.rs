@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use super::{ByteBudget, Context};
+use super::{ByteBudget, Context, WindowMemory};
 use crate::{
     RpcError,
     codec::{DEPTH_DEFAULT, ValueMemory},
@@ -19,8 +19,11 @@ pub(crate) trait ClientMemory: Send + Sync {
     /// Creates an empty reservation for a response that the client sends.
     fn reserve_response(self: Arc<Self>) -> Box<dyn ByteBudget>;
 
-    /// Lets the client use further `bytes` until the guard is dropped, because another limit covers them.
-    fn credit(self: Arc<Self>, bytes: usize) -> Box<dyn Send + Sync>;
+    /// Creates an empty reservation for the window of a stream that the client sends.
+    fn reserve_window(self: Arc<Self>) -> Box<dyn WindowMemory>;
+
+    /// Lets a client that cannot wait use further `bytes` until the guard is dropped, because another limit covers them.
+    fn exempt(self: Arc<Self>, bytes: usize) -> Box<dyn Send + Sync>;
 
     /// Counts a request for whose `bytes` there is no room, and returns its error.
     fn refuse(&self, bytes: usize) -> RpcError;

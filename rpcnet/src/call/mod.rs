@@ -4,6 +4,7 @@
 //! a call as a [`UnaryCall`] or a [`StreamingCall`] and gets a [`Response`]. On the server, a [`Context`] contains the
 //! properties of the call for the handler, and a [`Reply`] ends the call.
 
+mod budget;
 mod connection_data;
 mod context;
 pub(crate) mod credentials;
@@ -35,6 +36,9 @@ mod timeline;
 mod user;
 pub(crate) mod visits;
 
+pub(crate) use budget::{
+    BATCH_BYTES, BUDGET_STEP_BYTES, Backlog, ByteBudget, Demand, ResponseBudget, Room, WindowMemory,
+};
 pub(crate) use connection_data::ConnectionData;
 pub(crate) use context::{CallerHandle, CallsBack, CancelHandle, Origin, ReusableContext};
 pub use context::{Context, ScopedFuture};
@@ -55,7 +59,7 @@ pub use outgoing::{AnyRequest, Raw, StreamingCall, UnaryCall};
 pub(crate) use outgoing::{Callee, TIMEOUT_MAX, deadline_exceeded, expired_in_interceptor, expired_unsent};
 pub use peer_identity::PeerIdentity;
 pub(crate) use peer_identity::{is_pattern, is_uri};
-pub(crate) use queue::{BUDGET_STEP_BYTES, ByteBudget, Closed, MessageQueue, Shortcut};
+pub(crate) use queue::{Closed, MessageQueue, Part, Recipient, Shortcut};
 pub use race::race;
 pub use reply::Reply;
 pub use response::Response;

@@ -1,11 +1,17 @@
 //! Calls as a client describes them to a channel: method, deadline and metadata.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use bytes::Bytes;
 
 use super::{
-    CapturedMetadata, Context, CountedMessages, FailedAttempts, Metadata, Method, Verdict, method_id,
+    CapturedMetadata, Context, CountedMessages, FailedAttempts, MessageQueue, Metadata, Method, Verdict, method_id,
     owner::{StreamOwner, needs_login},
     ticket::ticket_in,
     timeline::Timeline,
@@ -38,6 +44,17 @@ pub struct UnaryCall {
     pub(crate) idempotent: bool,
     /// The id of the user, if a director forwards the call.
     pub(crate) forwarded_user: Option<Arc<str>>,
+    pub(crate) waits_for_memory: Flag,
+}
+
+/// A property of a call that changes between its attempts.
+#[derive(Debug, Default)]
+pub(crate) struct Flag(AtomicBool);
+
+impl Clone for Flag {
+    fn clone(&self) -> Self {
+        Self(AtomicBool::new(self.0.load(Ordering::Relaxed)))
+    }
 }
 
 /// A call with a stream of requests, of responses, or both.
@@ -66,6 +83,8 @@ pub struct StreamingCall {
     pub(crate) idempotent: bool,
     /// The id of the user, if a director forwards the call.
     pub(crate) forwarded_user: Option<Arc<str>>,
+    /// The queue from which a director takes the requests. It is told when the worker reads them.
+    pub(crate) forwarded_requests: Option<Arc<MessageQueue>>,
     /// Whether the handler sends one response instead of a stream. Until this response arrives, the client does not
     /// know whether the handler has started.
     pub(crate) has_single_response: bool,
@@ -174,7 +193,19 @@ impl UnaryCall {
             interceptors: None,
             idempotent: method.is_some_and(Method::is_idempotent),
             forwarded_user: None,
+            waits_for_memory: Flag::default(),
         }
+    }
+
+    /// Makes the further attempts wait at a server whose [budget is full](RpcError::is_budget_full).
+    pub fn wait_for_memory(&self) {
+        self.waits_for_memory.0.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether [`UnaryCall::wait_for_memory`] was called.
+    #[inline]
+    pub fn waits_for_memory(&self) -> bool {
+        self.waits_for_memory.0.load(Ordering::Relaxed)
     }
 
     /// Returns the id of the method on the wire.
@@ -259,6 +290,7 @@ impl StreamingCall {
             start_deadline: deadline_after(now, response_timeout),
             response_timeout,
             idempotent: method.is_some_and(Method::is_idempotent),
+            forwarded_requests: None,
             forwarded_user: None,
             has_single_response: false,
             keeps_request: false,

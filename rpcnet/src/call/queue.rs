@@ -5,14 +5,19 @@ use std::{
     collections::VecDeque,
     fmt,
     future::poll_fn,
+    mem,
     sync::{Arc, OnceLock},
     task::{self, Poll, Waker},
 };
 
 use bytes::Bytes;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
-use crate::RpcError;
+use super::budget::{BATCH_BYTES, BUDGET_STEP_BYTES, Backlog, Demand, ResponseBudget, Room};
+use crate::{
+    RpcError,
+    proto::{FrameKind, frame_header},
+};
 
 /// A queue of encoded messages with one writer and one reader.
 ///
@@ -30,57 +35,66 @@ pub(crate) trait Shortcut: fmt::Debug + Send + Sync {
     fn send(&self, frames: Bytes, message_bytes: usize) -> Result<(), Bytes>;
 }
 
+/// The caller that a queue of responses leads to.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Recipient {
+    /// The reader of the queue itself.
+    #[default]
+    Local,
+    /// A peer that cannot tell whether it awaits an item.
+    Mute,
+    /// A peer that answers probes. It takes responses up to the offset `limit`, or as its transport permits.
+    Remote { limit: Option<u64> },
+}
+
 #[derive(Debug, Default)]
 struct State {
     /// The messages with their memory usage.
     messages: VecDeque<(Bytes, usize)>,
+    /// The bytes of the first message that the reader has taken. Its whole buffer counts until the rest follows.
+    taken_of_first: usize,
     /// The frames that follow `messages`, and to which the writer still adds. They do not count towards `bytes`.
     batch: Vec<u8>,
     /// The memory usage of all messages.
     bytes: usize,
     bytes_max: usize,
+    /// Replaces `bytes_max` once the recipient has withheld credit.
+    beyond_credit_max: usize,
     /// The total size of the messages that were pushed since [`MessageQueue::take_message_bytes`] was last called,
     /// without the headers of their frames.
     message_bytes: usize,
     /// The number of bytes that were read from the queue but have not reached the peer, as reported by the reader.
     in_transit: usize,
-    /// The memory that [`MessageQueue::fits`] has reserved for the next push.
-    reserved: usize,
-    /// The shared limit that `bytes`, `in_transit` and `reserved` count towards, if there is one.
-    budget: Option<Box<dyn ByteBudget>>,
+    /// The numbers of bytes that were written, and that were read.
+    written: u64,
+    taken: u64,
+    recipient: Recipient,
+    demand: Demand,
+    /// The memory that `bytes` and `in_transit` count towards, if there is a limit.
+    budget: Option<Box<dyn ResponseBudget>>,
     /// The number of bytes counted by `budget`.
     held: usize,
     /// The value that was passed to [`MessageQueue::keep_until_read`].
     kept: Option<Box<dyn Any + Send>>,
-    /// Whether a message was dropped because the shared limit was reached.
-    overflowed: bool,
-    /// Whether the writer has to wait.
-    full: bool,
+    writer_wait: WriterWait,
     end: Option<Result<(), RpcError>>,
     /// Whether the reader was dropped. Messages are then discarded.
     closed: bool,
     reader: Option<Waker>,
     writer: Option<Waker>,
+    /// Grows whenever the reader makes progress, which wakes `observer`.
+    progress: u64,
+    observer: Option<Waker>,
 }
 
-/// Counts the bytes of a queue against a limit that several queues share.
-pub(crate) trait ByteBudget: fmt::Debug + Send + Sync {
-    /// Changes the number of counted bytes. Returns `false`, and changes nothing, if the limit does not allow it.
-    fn resize(&mut self, bytes: usize) -> bool;
-
-    /// Returns whether the shared limit has room for more messages. If not, a writer may push a message only while the
-    /// undelivered messages of its queue take less than [`BUDGET_STEP_BYTES`].
-    fn has_room(&self) -> bool;
-
-    /// Returns whether a writer may push a message of `bytes`. If not, the writer keeps the message, and asks again
-    /// later.
-    fn fits(&mut self, bytes: usize) -> bool {
-        let _ = bytes;
-        true
-    }
-
-    /// Called once, when a message of the queue exceeds the limit. The queue discards this message and all later ones.
-    fn on_overflow(&self) {}
+/// The event that the writer waits for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum WriterWait {
+    #[default]
+    None,
+    HalfEmpty,
+    /// Any progress of the reader, or its wait for the next message.
+    Reader,
 }
 
 /// The state of a queue's batch after an addition.
@@ -89,34 +103,44 @@ pub(crate) struct Batch {
     pub(crate) has_woken_reader: bool,
 }
 
+/// The next bytes of a queue of responses.
+pub(crate) struct Part {
+    pub(crate) frames: Bytes,
+    /// The size of the buffer that is freed when these bytes are delivered, or 0 if more of it follows.
+    pub(crate) memory: usize,
+}
+
 /// The error returned when writing to a queue whose reader was dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Closed;
 
 impl MessageQueue {
     pub(crate) fn new(bytes_max: usize) -> Self {
-        Self::with_budget(bytes_max, None)
+        Self::of_responses(bytes_max, Recipient::Local, None)
     }
 
-    /// Creates a queue whose bytes also count against a shared limit until they are delivered (see
-    /// [`MessageQueue::set_in_transit`]).
-    pub(crate) fn with_budget(bytes_max: usize, budget: Option<Box<dyn ByteBudget>>) -> Self {
-        Self { state: Mutex::new(State { bytes_max, budget, ..State::default() }), shortcut: OnceLock::new() }
+    /// Creates a queue whose bytes count towards `budget` until they are [delivered](Self::set_in_transit).
+    pub(crate) fn of_responses(
+        bytes_max: usize,
+        recipient: Recipient,
+        budget: Option<Box<dyn ResponseBudget>>,
+    ) -> Self {
+        let state = State { bytes_max, beyond_credit_max: bytes_max, recipient, budget, ..State::default() };
+        Self { state: Mutex::new(state), shortcut: OnceLock::new() }
+    }
+
+    pub(crate) fn set_bytes_max(&self, bytes: usize) {
+        self.state.lock().bytes_max = bytes;
+    }
+
+    /// Lets the queue take the place of the carrier's send buffer for data that has no credit.
+    pub(crate) fn buffer_beyond_credit(&self, bytes: usize) {
+        self.state.lock().beyond_credit_max = bytes;
     }
 
     /// Waits for room. Only one task may wait.
     pub(crate) fn poll_room(&self, cx: &task::Context<'_>) -> Poll<Result<(), Closed>> {
-        let mut state = self.state.lock();
-        if state.closed {
-            return Poll::Ready(Err(Closed));
-        }
-        if state.has_room() {
-            state.full = false;
-            return Poll::Ready(Ok(()));
-        }
-        state.full = true;
-        state.writer = Some(cx.waker().clone());
-        Poll::Pending
+        self.state.lock().poll_room(cx)
     }
 
     /// Waits for room, like [`MessageQueue::poll_room`].
@@ -124,27 +148,86 @@ impl MessageQueue {
         poll_fn(|cx| self.poll_room(cx)).await
     }
 
-    /// Returns whether the batch and a message may be pushed, which have `bytes` together, and reserves their memory.
-    /// If not, the shared limit has no room for them, and nothing wakes the writer when this changes.
-    pub(crate) fn fits(&self, bytes: usize) -> bool {
+    /// Waits until the reader has taken all messages and asks for another one, or was dropped.
+    pub(crate) fn poll_awaited(&self, cx: &task::Context<'_>) -> Poll<()> {
         let mut state = self.state.lock();
-        if !state.budget_allows(bytes) {
-            return false;
+        if state.closed || state.is_reader_starved() {
+            return Poll::Ready(());
         }
-        // If a stream on another thread has just taken the room, the budget decides again whether this one waits.
-        state.reserve(bytes + 2 * MESSAGE_OVERHEAD_BYTES) || state.budget_allows(bytes)
+        state.wait(WriterWait::Reader, cx);
+        Poll::Pending
     }
 
-    /// Appends a message. Discards it if the queue has ended, if the reader was dropped, or if the shared limit was
-    /// reached (see [`MessageQueue::has_overflowed`]).
+    /// Waits until a handler may produce items, and returns the size of their batch. If memory was reserved for them,
+    /// also returns `true`, and [`MessageQueue::end_reservation`] must follow.
+    ///
+    /// If the reader was dropped, there is always room, because a `no_cancel` handler runs to its end.
+    pub(crate) fn poll_room_for_items(&self, cx: &task::Context<'_>) -> Poll<(usize, bool)> {
+        let mut state = self.state.lock();
+        let _ = std::task::ready!(state.poll_room(cx));
+        let backlog = state.backlog();
+        let Some(budget) = &mut state.budget else { return Poll::Ready((BATCH_BYTES, false)) };
+        match budget.poll_room(&backlog, cx) {
+            Poll::Ready(Room::Free { batch_bytes }) => Poll::Ready((batch_bytes, false)),
+            Poll::Ready(Room::Reserved { batch_bytes }) => Poll::Ready((batch_bytes, true)),
+            Poll::Ready(Room::AskReader) => {
+                state.wait(WriterWait::Reader, cx);
+                state.demand = Demand::Asked;
+                state.close_batch();
+                state.append(Bytes::copy_from_slice(&frame_header(FrameKind::Probe, 0)), 0);
+                wake(state.reader.take(), state);
+                Poll::Pending
+            }
+            Poll::Pending => {
+                state.wait(WriterWait::Reader, cx);
+                Poll::Pending
+            }
+        }
+    }
+
+    /// Releases the memory that was reserved for items. Those that were produced count by themselves.
+    pub(crate) fn end_reservation(&self) {
+        if let Some(budget) = &mut self.state.lock().budget {
+            budget.end_reservation();
+        }
+    }
+
+    /// Appends a message. Discards it if the queue has ended, or if the reader was dropped.
     pub(crate) fn push(&self, message: Bytes) {
         self.push_with_overhead(message, 0);
     }
 
-    /// Appends frames that contain messages with a total size of `message_bytes`.
-    pub(crate) fn push_frames(&self, frames: Bytes, message_bytes: usize) {
-        if let Err(frames) = self.take_shortcut(frames, message_bytes) {
-            self.append(frames, 0, message_bytes);
+    /// Appends a message that keeps `overhead` bytes allocated in addition to its own.
+    pub(crate) fn push_with_overhead(&self, message: Bytes, overhead: usize) {
+        Self::append(self.state.lock(), message, overhead, 0);
+    }
+
+    /// Appends the frames of one response, whose message has `message_bytes`.
+    pub(crate) fn push_frames(&self, mut frames: Bytes, message_bytes: usize) {
+        let mut state = self.state.lock();
+        state.demand = Demand::Unknown;
+        if let Some(budget) = &mut state.budget {
+            budget.on_item(message_bytes);
+        }
+        let bytes = frames.len();
+        if let Some(shortcut) = self.shortcut.get().filter(|_| state.permits_shortcut(bytes)) {
+            let sent = MutexGuard::unlocked(&mut state, || shortcut.send(frames, message_bytes));
+            let Err(unsent) = sent else {
+                state.in_transit += bytes;
+                state.written += bytes as u64;
+                state.taken += bytes as u64;
+                return;
+            };
+            frames = unsent;
+        }
+        Self::append(state, frames, 0, message_bytes);
+    }
+
+    fn append(mut state: MutexGuard<'_, State>, message: Bytes, overhead: usize, message_bytes: usize) {
+        state.close_batch();
+        if state.append(message, overhead) {
+            state.message_bytes += message_bytes;
+            wake(state.reader.take(), state);
         }
     }
 
@@ -174,8 +257,8 @@ impl MessageQueue {
     /// Turns the batch into a message, so that it counts towards the limits.
     pub(crate) fn close_batch(&self) {
         let mut state = self.state.lock();
+        state.demand = Demand::Unknown;
         state.close_batch();
-        state.reserve(0);
     }
 
     /// Returns whether the next message wakes the reader.
@@ -188,41 +271,10 @@ impl MessageQueue {
         let _ = self.shortcut.set(shortcut);
     }
 
-    /// Sends frames past the queue if the reader waits for them, and would not have to track their delivery.
-    fn take_shortcut(&self, frames: Bytes, message_bytes: usize) -> Result<(), Bytes> {
-        let Some(shortcut) = self.shortcut.get() else { return Err(frames) };
-        let bytes = frames.len();
-        let state = self.state.lock();
-        // Each push takes the waker, so the reader has passed on all earlier messages if there is one.
-        let is_next = state.reader.is_some() && !state.closed && !state.overflowed;
-        if !is_next || state.in_transit + bytes >= BUDGET_STEP_BYTES {
-            return Err(frames);
-        }
-        drop(state);
-        shortcut.send(frames, message_bytes)?;
-        self.state.lock().in_transit += bytes;
-        Ok(())
-    }
-
     /// Returns the total size of the messages that were pushed since this method was last called, without the headers
     /// of their frames.
     pub(crate) fn take_message_bytes(&self) -> usize {
-        std::mem::take(&mut self.state.lock().message_bytes)
-    }
-
-    /// Appends a message that keeps `overhead` bytes allocated in addition to its own.
-    pub(crate) fn push_with_overhead(&self, message: Bytes, overhead: usize) {
-        self.append(message, overhead, 0);
-    }
-
-    fn append(&self, message: Bytes, overhead: usize, message_bytes: usize) {
-        let mut state = self.state.lock();
-        state.close_batch();
-        state.reserved = 0;
-        if state.append(message, overhead) {
-            state.message_bytes += message_bytes;
-            wake(state.reader.take(), state);
-        }
+        mem::take(&mut self.state.lock().message_bytes)
     }
 
     /// Keeps a value, such as a memory reservation, until the messages in the queue have been read or discarded.
@@ -234,20 +286,6 @@ impl MessageQueue {
         }
     }
 
-    /// Appends the last message of a queue that has overflowed. The message must be small.
-    pub(crate) fn push_last(&self, message: Bytes) {
-        let mut state = self.state.lock();
-        let cost = cost(&message);
-        state.bytes += cost;
-        state.messages.push_back((message, cost));
-        wake(state.reader.take(), state);
-    }
-
-    /// Returns whether a message was dropped because the shared limit was reached.
-    pub(crate) fn has_overflowed(&self) -> bool {
-        self.state.lock().overflowed
-    }
-
     /// Returns the memory usage of the messages in the queue.
     pub(crate) fn bytes(&self) -> usize {
         self.state.lock().bytes
@@ -255,7 +293,13 @@ impl MessageQueue {
 
     /// Returns whether the writer has to wait for the reader.
     pub(crate) fn is_full(&self) -> bool {
-        self.state.lock().full
+        self.state.lock().writer_wait != WriterWait::None
+    }
+
+    /// Returns whether the reader has messages to take, or no more will come.
+    pub(crate) fn is_up_to_reader(&self) -> bool {
+        let state = self.state.lock();
+        !state.messages.is_empty() || state.end.is_some()
     }
 
     /// Returns the number of bytes that were read from the queue but may not have reached the peer.
@@ -266,9 +310,51 @@ impl MessageQueue {
     /// Reports the number of bytes that were read from the queue but may not have reached the peer.
     pub(crate) fn set_in_transit(&self, bytes: usize) {
         let mut state = self.state.lock();
-        state.in_transit = bytes;
+        let before = mem::replace(&mut state.in_transit, bytes);
+        if let Some(budget) = state.budget.as_ref().filter(|_| bytes < before) {
+            budget.record_progress(before - bytes);
+        }
         state.update_budget();
         wake_writer(state);
+    }
+
+    /// Raises the recipient's limit. With `is_awaited`, it has answered a probe.
+    pub(crate) fn grant(&self, offset: u64, is_awaited: bool) {
+        let mut state = self.state.lock();
+        if let Recipient::Remote { limit: Some(limit) } = &mut state.recipient {
+            *limit = offset.max(*limit);
+        }
+        if is_awaited {
+            state.demand = Demand::Awaited;
+        }
+        let reader = if state.messages.is_empty() { None } else { state.reader.take() };
+        wake_writer(state);
+        reader.into_iter().for_each(Waker::wake);
+    }
+
+    /// Returns `Ready` if the call must be cancelled, because its responses have stalled while others need memory.
+    pub(crate) fn poll_revoked(&self, cx: &task::Context<'_>) -> Poll<()> {
+        self.state.lock().budget.as_mut().map_or(Poll::Pending, |budget| budget.poll_revoked(cx))
+    }
+
+    /// Returns a number that changes whenever the reader makes progress.
+    pub(crate) fn progress(&self) -> u64 {
+        self.state.lock().progress
+    }
+
+    /// Records progress on messages that the reader has passed on.
+    pub(crate) fn note_progress(&self) {
+        self.state.lock().note_progress();
+    }
+
+    /// Waits until [`MessageQueue::progress`] differs from `seen`. Only one task may wait.
+    pub(crate) fn poll_progress(&self, seen: u64, cx: &task::Context<'_>) -> Poll<()> {
+        let mut state = self.state.lock();
+        if state.progress != seen {
+            return Poll::Ready(());
+        }
+        state.observer = Some(cx.waker().clone());
+        Poll::Pending
     }
 
     /// Ends the queue. The reader gets the remaining messages first. Ending a queue again has no effect.
@@ -280,23 +366,23 @@ impl MessageQueue {
 
     /// Returns the next message. After the last one, returns `None`, or the error with which the queue has ended.
     pub(crate) fn poll_next(&self, cx: &task::Context<'_>) -> Poll<Option<Result<Bytes, RpcError>>> {
+        self.poll_part(usize::MAX, cx).map_ok(|part| part.frames)
+    }
+
+    /// Like [`MessageQueue::poll_next`], but returns at most `bytes_max`, and only as much as the recipient permits.
+    pub(crate) fn poll_part(&self, bytes_max: usize, cx: &task::Context<'_>) -> Poll<Option<Result<Part, RpcError>>> {
         let mut state = self.state.lock();
-        if let Some((message, cost)) = state.messages.pop_front().or_else(|| Some((state.take_batch()?, 0))) {
-            state.bytes -= cost;
-            if state.budget.is_some() {
-                state.in_transit += message.len();
-            }
-            if state.messages.is_empty() {
-                state.kept = None;
-            }
+        if let Some(part) = state.take_part(bytes_max) {
+            state.note_progress();
             wake_writer(state);
-            return Poll::Ready(Some(Ok(message)));
+            return Poll::Ready(Some(Ok(part)));
         }
         match &state.end {
-            Some(Ok(())) => Poll::Ready(None),
-            Some(Err(error)) => Poll::Ready(Some(Err(error.clone()))),
-            None => {
+            Some(Ok(())) if state.messages.is_empty() => Poll::Ready(None),
+            Some(Err(error)) if state.messages.is_empty() => Poll::Ready(Some(Err(error.clone()))),
+            _ => {
                 state.reader = Some(cx.waker().clone());
+                wake_writer(state);
                 Poll::Pending
             }
         }
@@ -306,9 +392,10 @@ impl MessageQueue {
     pub(crate) fn close(&self) {
         let mut state = self.state.lock();
         state.closed = true;
-        let messages = std::mem::take(&mut state.messages);
+        let messages = mem::take(&mut state.messages);
         state.batch = Vec::new();
         state.bytes = 0;
+        state.taken_of_first = 0;
         state.in_transit = 0;
         state.held = 0;
         let budget = state.budget.take();
@@ -320,46 +407,99 @@ impl MessageQueue {
 
 impl State {
     fn accepts_messages(&self) -> bool {
-        !self.closed && !self.overflowed && self.end.is_none()
+        !self.closed && self.end.is_none()
+    }
+
+    fn is_reader_starved(&self) -> bool {
+        self.reader.is_some() && self.messages.is_empty()
+    }
+
+    /// Returns the number of bytes that the recipient permits after `offset`, if it sets a limit.
+    fn credit_after(&self, offset: u64) -> Option<usize> {
+        let Recipient::Remote { limit: Some(limit) } = self.recipient else { return None };
+        Some(usize::try_from(limit.saturating_sub(offset)).unwrap_or(usize::MAX))
+    }
+
+    fn backlog(&self) -> Backlog {
+        let demand = match self.recipient {
+            Recipient::Mute => Demand::Awaited,
+            Recipient::Local if self.is_reader_starved() => Demand::Awaited,
+            Recipient::Local => Demand::Asked,
+            Recipient::Remote { .. } => self.demand,
+        };
+        let credit = self.credit_after(self.written + self.batch.len() as u64);
+        Backlog { undelivered: self.bytes + self.in_transit, credit, demand }
+    }
+
+    /// Returns whether the reader waits for frames of this size, and would not have to track their delivery.
+    fn permits_shortcut(&self, bytes: usize) -> bool {
+        // Each push takes the waker, so the reader has passed on all earlier messages if it is starved.
+        self.is_reader_starved()
+            && !self.closed
+            && self.in_transit + bytes < BUDGET_STEP_BYTES
+            && self.credit_after(self.written).is_none_or(|credit| credit >= bytes)
     }
 
     /// Appends a message. Returns `false` if it is discarded.
     fn append(&mut self, message: Bytes, overhead: usize) -> bool {
-        if !self.accepts_messages() {
-            return false;
+        let is_accepted = self.accepts_messages();
+        if is_accepted {
+            self.enqueue(message, overhead);
         }
-        let cost = cost(&message) + overhead;
+        is_accepted
+    }
+
+    fn enqueue(&mut self, message: Bytes, overhead: usize) {
+        let cost = message.len() + MESSAGE_OVERHEAD_BYTES + overhead;
         self.bytes += cost;
-        self.reserved = self.reserved.saturating_sub(cost);
-        if !self.update_budget() {
-            self.bytes -= cost;
-            self.overflowed = true;
-            if let Some(budget) = &self.budget {
-                budget.on_overflow();
-            }
-            return false;
-        }
+        self.written += message.len() as u64;
         self.messages.push_back((message, cost));
-        true
+        self.update_budget();
     }
 
-    fn budget_allows(&mut self, bytes: usize) -> bool {
-        self.budget.as_mut().is_none_or(|budget| budget.fits(bytes))
-    }
-
-    /// Replaces the reservation. Returns `false`, and reserves nothing, if the shared limit has no room.
-    fn reserve(&mut self, bytes: usize) -> bool {
-        self.reserved = bytes;
-        let has_room = self.update_budget();
-        if !has_room {
-            self.reserved = 0;
+    fn take_part(&mut self, bytes_max: usize) -> Option<Part> {
+        let permitted = self.credit_after(self.taken).map_or(bytes_max, |credit| credit.min(bytes_max));
+        if self.messages.is_empty() && self.batch.len() <= permitted {
+            let frames = self.take_batch()?;
+            self.written += frames.len() as u64;
+            return Some(self.last_part(frames));
         }
-        has_room
+        if self.messages.is_empty() {
+            self.close_batch();
+        }
+        let (first, _) = self.messages.front_mut()?;
+        if first.len() <= permitted {
+            let (frames, cost) = self.messages.pop_front()?;
+            self.bytes -= cost;
+            return Some(self.last_part(frames));
+        }
+        if permitted == 0 {
+            self.bytes_max = self.beyond_credit_max;
+            return None;
+        }
+        let frames = first.split_to(permitted);
+        self.taken_of_first += permitted;
+        self.taken += permitted as u64;
+        self.budget.iter().for_each(|budget| budget.record_progress(permitted));
+        Some(Part { frames, memory: 0 })
+    }
+
+    /// Counts the rest of a message as taken.
+    fn last_part(&mut self, frames: Bytes) -> Part {
+        let memory = frames.len() + mem::take(&mut self.taken_of_first);
+        self.taken += frames.len() as u64;
+        if self.budget.is_some() {
+            self.in_transit += memory;
+        }
+        if self.messages.is_empty() {
+            self.kept = None;
+        }
+        Part { frames, memory }
     }
 
     /// Takes the batch. It is copied if much of its allocation is unused, because the limits count only its length.
     fn take_batch(&mut self) -> Option<Bytes> {
-        let batch = std::mem::take(&mut self.batch);
+        let batch = mem::take(&mut self.batch);
         if batch.is_empty() {
             return None;
         }
@@ -369,50 +509,64 @@ impl State {
 
     fn close_batch(&mut self) {
         if let Some(frames) = self.take_batch() {
-            self.append(frames, 0);
+            self.enqueue(frames, 0);
         }
+    }
+
+    fn poll_room(&mut self, cx: &task::Context<'_>) -> Poll<Result<(), Closed>> {
+        if self.closed {
+            return Poll::Ready(Err(Closed));
+        }
+        if self.has_room() {
+            self.writer_wait = WriterWait::None;
+            return Poll::Ready(Ok(()));
+        }
+        self.wait(WriterWait::HalfEmpty, cx);
+        Poll::Pending
     }
 
     fn has_room(&self) -> bool {
-        let bytes_max = if self.full { self.bytes_max / 2 } else { self.bytes_max };
-        // The delivery of a small number of bytes is not tracked, so nothing would wake a writer that waits for it.
-        let is_small = self.bytes + self.in_transit < BUDGET_STEP_BYTES;
-        self.bytes < bytes_max && (is_small || self.budget.as_ref().is_none_or(|budget| budget.has_room()))
+        let bytes_max = if self.writer_wait == WriterWait::HalfEmpty { self.bytes_max / 2 } else { self.bytes_max };
+        self.bytes - self.taken_of_first < bytes_max
     }
 
-    /// Reports the number of bytes to the budget if it has changed enough. Returns `false` if the shared limit was
-    /// reached.
-    fn update_budget(&mut self) -> bool {
-        let bytes = self.bytes + self.in_transit + self.reserved;
+    fn wait(&mut self, event: WriterWait, cx: &task::Context<'_>) {
+        self.writer_wait = event;
+        self.writer = Some(cx.waker().clone());
+    }
+
+    fn note_progress(&mut self) {
+        self.progress += 1;
+        self.observer.take().into_iter().for_each(Waker::wake);
+    }
+
+    /// Reports the number of bytes to the budget if it has changed enough.
+    fn update_budget(&mut self) {
+        let bytes = self.bytes + self.in_transit;
         // A small number of bytes is not counted, because its delivery is not tracked.
         let bytes = if bytes < BUDGET_STEP_BYTES { 0 } else { bytes };
-        let is_worth_it = bytes.abs_diff(self.held) >= BUDGET_STEP_BYTES;
-        let Some(budget) = self.budget.as_mut().filter(|_| is_worth_it) else {
-            return true;
-        };
-        let has_room = budget.resize(bytes);
-        if has_room {
+        if let Some(budget) = self.budget.as_mut().filter(|_| bytes.abs_diff(self.held) >= BUDGET_STEP_BYTES) {
+            budget.set_undelivered(bytes);
             self.held = bytes;
         }
-        has_room
     }
 }
 
-/// Wakes a waiting writer if there is room.
-fn wake_writer(mut state: parking_lot::MutexGuard<'_, State>) {
-    if state.full && state.has_room() {
-        state.full = false;
+/// Wakes a waiting writer after the reader has made progress, if this may be enough.
+fn wake_writer(mut state: MutexGuard<'_, State>) {
+    let is_due = match state.writer_wait {
+        WriterWait::None => false,
+        WriterWait::HalfEmpty => state.has_room(),
+        WriterWait::Reader => true,
+    };
+    if is_due {
+        state.writer_wait = WriterWait::None;
         wake(state.writer.take(), state);
     }
 }
 
-/// Returns the memory usage of a message.
-fn cost(message: &Bytes) -> usize {
-    message.len() + MESSAGE_OVERHEAD_BYTES
-}
-
 /// Wakes a task after releasing the lock, because the task may run immediately on another thread.
-fn wake(waker: Option<Waker>, lock: parking_lot::MutexGuard<'_, State>) {
+fn wake(waker: Option<Waker>, lock: MutexGuard<'_, State>) {
     drop(lock);
     if let Some(waker) = waker {
         waker.wake();
@@ -423,246 +577,5 @@ const MESSAGE_OVERHEAD_BYTES: usize = 64;
 
 const USED_PER_UNUSED_BYTE_MIN: usize = 8;
 
-/// The smallest change that is reported to a budget, so that not every small message has to access the budget.
-pub(crate) const BUDGET_STEP_BYTES: usize = 4 * 1024;
-
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{ErrorKind, Executed};
-
-    fn cx() -> task::Context<'static> {
-        task::Context::from_waker(Waker::noop())
-    }
-
-    fn read(queue: &MessageQueue) -> Poll<Option<Result<Bytes, RpcError>>> {
-        queue.poll_next(&cx())
-    }
-
-    fn lost() -> RpcError {
-        RpcError::new(ErrorKind::Connection, Executed::Maybe, "lost")
-    }
-
-    #[test]
-    fn returns_messages_in_order_and_then_the_end() {
-        let queue = MessageQueue::new(1000);
-        queue.push(Bytes::from_static(b"a"));
-        queue.push(Bytes::from_static(b""));
-        queue.end(Ok(()));
-        assert!(matches!(read(&queue), Poll::Ready(Some(Ok(message))) if message == "a"));
-        assert!(
-            matches!(read(&queue), Poll::Ready(Some(Ok(message))) if message.is_empty()),
-            "an empty message is one"
-        );
-        assert!(matches!(read(&queue), Poll::Ready(None)));
-    }
-
-    #[test]
-    fn returns_an_error_after_earlier_messages() {
-        let queue = MessageQueue::new(1000);
-        queue.push(Bytes::from_static(b"a"));
-        queue.end(Err(lost()));
-        queue.end(Ok(()));
-        assert!(matches!(read(&queue), Poll::Ready(Some(Ok(_)))));
-        for _ in 0..2 {
-            assert!(matches!(read(&queue), Poll::Ready(Some(Err(_)))));
-        }
-    }
-
-    #[test]
-    fn a_full_queue_has_room_when_half_of_it_was_read() {
-        let queue = MessageQueue::new(4 * (MESSAGE_OVERHEAD_BYTES + 1));
-        for _ in 0..4 {
-            assert!(queue.poll_room(&cx()).is_ready());
-            queue.push(Bytes::from_static(b"a"));
-        }
-        assert!(queue.poll_room(&cx()).is_pending());
-        let _ = read(&queue);
-        assert!(queue.poll_room(&cx()).is_pending(), "less than half of the queue is empty");
-        let _ = read(&queue);
-        let _ = read(&queue);
-        assert!(queue.poll_room(&cx()).is_ready());
-    }
-
-    #[test]
-    fn a_batch_that_is_read_early_does_not_keep_its_reserved_memory() {
-        let queue = MessageQueue::new(1 << 20);
-        queue.reserve_batch(16 * 1024);
-        queue.add_to_batch(&[7; 64], 64);
-        let Poll::Ready(Some(Ok(batch))) = read(&queue) else { panic!("no batch") };
-        assert_eq!(batch, [7; 64][..]);
-        assert_eq!(Vec::from(batch).capacity(), 64);
-    }
-
-    /// A shared limit that other queues have used up.
-    #[derive(Debug)]
-    struct Exhausted;
-
-    impl ByteBudget for Exhausted {
-        fn resize(&mut self, _: usize) -> bool {
-            false
-        }
-
-        fn has_room(&self) -> bool {
-            false
-        }
-    }
-
-    #[test]
-    fn a_writer_does_not_wait_for_the_delivery_of_a_few_bytes() {
-        let queue = MessageQueue::with_budget(1000, Some(Box::new(Exhausted)));
-        queue.push(Bytes::from_static(b"ten bytes."));
-        assert!(read(&queue).is_ready());
-        assert!(queue.poll_room(&cx()).is_ready(), "no later event would wake the writer");
-    }
-
-    #[test]
-    fn discarded_messages_are_not_counted() {
-        let queue = MessageQueue::with_budget(1000, Some(Box::new(Exhausted)));
-        queue.push_frames(Bytes::from_static(b"frame"), 3);
-        assert_eq!(queue.take_message_bytes(), 3);
-        queue.push_frames(vec![0; 2 * BUDGET_STEP_BYTES].into(), 2 * BUDGET_STEP_BYTES);
-        assert!(queue.has_overflowed());
-        assert_eq!(queue.take_message_bytes(), 0);
-    }
-
-    /// A shared limit whose last room another queue takes between the first question and the reservation.
-    #[derive(Debug, Default)]
-    struct Contended {
-        is_taken: bool,
-    }
-
-    impl ByteBudget for Contended {
-        fn resize(&mut self, _: usize) -> bool {
-            false
-        }
-
-        fn has_room(&self) -> bool {
-            true
-        }
-
-        fn fits(&mut self, _: usize) -> bool {
-            !std::mem::replace(&mut self.is_taken, true)
-        }
-    }
-
-    #[test]
-    fn a_writer_waits_if_another_queue_takes_its_room() {
-        let queue = MessageQueue::with_budget(1000, Some(Box::new(Contended::default())));
-        assert!(!queue.fits(2 * BUDGET_STEP_BYTES));
-    }
-
-    #[test]
-    fn empty_messages_count_towards_the_limit() {
-        let queue = MessageQueue::new(10 * MESSAGE_OVERHEAD_BYTES);
-        let pushed = std::iter::repeat_with(|| queue.push(Bytes::new()))
-            .take_while(|()| queue.poll_room(&cx()).is_ready())
-            .take(1000);
-        assert!(pushed.count() < 10);
-    }
-
-    #[test]
-    fn overhead_counts_towards_the_limit() {
-        let queue = MessageQueue::new(10_000);
-        queue.push_with_overhead(Bytes::from_static(b"a"), 9_999);
-        assert!(queue.poll_room(&cx()).is_pending());
-        let _ = read(&queue);
-        assert!(queue.poll_room(&cx()).is_ready());
-    }
-
-    /// A shared limit for tests: the number of used bytes, and the maximum. Writers have to wait if more than half is
-    /// used.
-    #[derive(Debug)]
-    struct Room(usize, usize);
-
-    impl ByteBudget for Room {
-        fn resize(&mut self, bytes: usize) -> bool {
-            let has_room = bytes <= self.1;
-            if has_room {
-                self.0 = bytes;
-            }
-            has_room
-        }
-
-        fn has_room(&self) -> bool {
-            self.0 <= self.1 / 2
-        }
-    }
-
-    #[test]
-    fn a_writer_waits_for_delivery_when_the_shared_limit_is_near() {
-        let queue = MessageQueue::with_budget(1 << 20, Some(Box::new(Room(0, 100_000))));
-        queue.push(vec![0; 60_000].into());
-        assert!(queue.poll_room(&cx()).is_pending());
-        assert!(read(&queue).is_ready());
-        assert!(queue.poll_room(&cx()).is_pending(), "the message was read, but not delivered");
-        assert_eq!(queue.in_transit(), 60_000);
-        queue.set_in_transit(0);
-        assert!(queue.poll_room(&cx()).is_ready());
-    }
-
-    #[test]
-    fn an_overflowed_queue_accepts_only_messages_from_push_last() {
-        let queue = MessageQueue::with_budget(1 << 20, Some(Box::new(Room(0, 100_000))));
-        queue.push(vec![0; 60_000].into());
-        assert!(!queue.has_overflowed());
-        queue.push(vec![0; 60_000].into());
-        assert!(queue.has_overflowed());
-        queue.push(Bytes::from_static(b"small"));
-        queue.push_last(Bytes::from_static(b"last"));
-        assert!(matches!(read(&queue), Poll::Ready(Some(Ok(message))) if message.len() == 60_000));
-        assert!(matches!(read(&queue), Poll::Ready(Some(Ok(message))) if message == "last"));
-        assert!(read(&queue).is_pending());
-    }
-
-    /// A shortcut that records its frames.
-    #[derive(Debug, Default)]
-    struct Recorded(Mutex<Vec<Bytes>>);
-
-    impl Shortcut for Recorded {
-        fn send(&self, frames: Bytes, _: usize) -> Result<(), Bytes> {
-            self.0.lock().push(frames);
-            Ok(())
-        }
-    }
-
-    #[test]
-    fn shortcut_never_overtakes_the_reader() {
-        let queue = MessageQueue::new(1000);
-        let shortcut = Arc::<Recorded>::default();
-        queue.set_shortcut(Arc::clone(&shortcut) as _);
-        queue.push_frames("a".into(), 1);
-        assert!(read(&queue).is_ready());
-        // The reader may still be sending the first message.
-        queue.push_frames("b".into(), 1);
-        assert!(read(&queue).is_ready());
-        assert!(read(&queue).is_pending());
-        queue.push_frames("c".into(), 1);
-        assert_eq!(*shortcut.0.lock(), ["c"]);
-        assert!(read(&queue).is_pending());
-    }
-
-    #[test]
-    fn shortcut_ends_when_the_delivery_must_be_tracked() {
-        let queue = MessageQueue::new(2 * BUDGET_STEP_BYTES);
-        let shortcut = Arc::<Recorded>::default();
-        queue.set_shortcut(Arc::clone(&shortcut) as _);
-        assert!(read(&queue).is_pending());
-        for _ in 0..4 {
-            queue.push_frames(vec![0; BUDGET_STEP_BYTES / 4].into(), 1);
-        }
-        assert_eq!(shortcut.0.lock().len(), 3);
-        assert!(read(&queue).is_ready());
-    }
-
-    #[test]
-    fn discards_messages_without_a_reader() {
-        let queue = MessageQueue::new(1);
-        queue.push(Bytes::from_static(b"a"));
-        assert!(queue.poll_room(&cx()).is_pending());
-        queue.close();
-        assert_eq!(queue.poll_room(&cx()), Poll::Ready(Err(Closed)));
-        queue.push(Bytes::from_static(b"b"));
-        assert!(queue.state.lock().messages.is_empty());
-    }
-}
+mod tests;

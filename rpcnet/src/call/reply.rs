@@ -6,7 +6,7 @@ use super::{Context, Metadata};
 use crate::{
     RpcError,
     codec::{self, Payload, Scratch},
-    proto::{Compression, Encoding, ResponseHead, Status},
+    proto::{BUDGET_FULL, Compression, Encoding, ResponseHead, Status},
 };
 
 /// An encoded reply to a call: the handler's value or error, or the reason why there is neither.
@@ -91,9 +91,9 @@ impl Reply {
         self
     }
 
-    /// Copies the message into a buffer of its own, because the reusable buffer may be much larger.
-    pub(crate) fn shrink(&mut self) {
-        self.message = Message::Shared(Bytes::copy_from_slice(self.message.as_slice()));
+    /// Returns whether this refuses a call that may be repeated to wait for memory.
+    pub(crate) fn is_budget_full(&self) -> bool {
+        self.status == Status::Overloaded && self.message.as_slice() == BUDGET_FULL.as_bytes()
     }
 
     /// Compresses a large message. The reply must then be sent on a stream of its own.

@@ -33,7 +33,7 @@ use crate::{
 /// | [`ErrorKind::Truncated`] | the stream has ended without an end marker |
 /// | [`ErrorKind::Serialization`] | a request could not be decoded |
 /// | [`ErrorKind::MessageTooLarge`] | a request was larger than the server accepts |
-/// | [`ErrorKind::Overloaded`] | the server had no memory for a large request: see [`with_max_memory_for_messages`](crate::ServerConfigBuilder::with_max_memory_for_messages) |
+/// | [`ErrorKind::Overloaded`] | the server had no memory for a request that could not wait: see [`with_memory_budget`](crate::ServerConfigBuilder::with_memory_budget) |
 ///
 /// If a handler reads slowly, the caller has to wait: at most 64 KiB of requests are buffered here, in addition to the
 /// transport's receive window. Requests that arrive after the stream was dropped are discarded.

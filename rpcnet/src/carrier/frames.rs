@@ -2,17 +2,21 @@
 //!
 //! [Lanes](StreamKind::Lane) do not use this module. For speed, they poll their streams directly.
 
-use std::{future::poll_fn, mem};
+use std::{
+    future::poll_fn,
+    mem,
+    task::{self, Poll},
+};
 
 use bytes::Bytes;
 
-use super::{ReceiveStream, SendStream};
+use super::{ReceiveStream, SendStream, credit::ReadAhead};
 use crate::{
     ErrorKind, Executed, RpcError,
     codec::{Body, BodyBuilder},
     proto::{
         FRAGMENT_BYTES, Frame, FrameKind, FrameReader, HEAD_BYTES_MAX, HEADER_BYTES, Piece, ProtocolError, StreamKind,
-        frame_header,
+        frame_header, read_bytes,
     },
     sys::runtime::yield_now,
 };
@@ -26,11 +30,21 @@ pub(crate) struct FrameReceiver {
     skipped: usize,
     /// The number of frames that were read, including skipped ones, since this receiver last yielded.
     frames_in_turn: usize,
+    /// The number of bytes that were taken from the carrier before the stream had credit.
+    received: u64,
+    /// `None` unless this end grants credit for the stream.
+    pub(crate) read_ahead: Option<Box<ReadAhead>>,
 }
 
 impl FrameReceiver {
     pub(crate) fn opened(stream: ReceiveStream) -> Self {
-        Self { stream, reader: FrameReader::default(), reset: false, skipped: 0, frames_in_turn: 0 }
+        let reader = FrameReader::default();
+        Self { stream, reader, reset: false, skipped: 0, frames_in_turn: 0, received: 0, read_ahead: None }
+    }
+
+    /// Returns the id of the stream, and the offset up to which it was read.
+    pub(crate) fn position(&self) -> (u64, u64) {
+        (self.stream.id(), self.received)
     }
 
     /// Reads the first byte of a stream, which contains its kind.
@@ -89,15 +103,29 @@ impl FrameReceiver {
         self.reset
     }
 
-    /// Waits until the stream fails, without consuming data. Never returns if the stream ends normally.
+    /// Waits until the stream fails, without consuming data. Never returns if the stream ends normally. Meanwhile, the
+    /// data for which the peer has credit leaves the carrier.
     ///
     /// # Cancel safety
     ///
     /// Cancel safe.
     pub(crate) async fn failed(&mut self) -> RpcError {
-        let error = poll_fn(|cx| self.stream.poll_failure(cx)).await;
+        let error = poll_fn(|cx| self.poll_failure(cx)).await;
         self.reset = error.kind() == ErrorKind::Truncated;
         error
+    }
+
+    fn poll_failure(&mut self, cx: &mut task::Context<'_>) -> Poll<RpcError> {
+        while let Some(ahead) = self.read_ahead.as_mut().filter(|ahead| ahead.has_room()) {
+            match self.stream.poll_receive(cx) {
+                Poll::Ready(Ok(Some(chunk))) => ahead.push(chunk),
+                Poll::Ready(Ok(None)) => break,
+                Poll::Ready(Err(error)) => return Poll::Ready(error),
+                Poll::Pending => return Poll::Pending,
+            }
+        }
+        self.stream.pause();
+        self.stream.poll_failure(cx)
     }
 
     /// Lets other tasks run after every [`FRAMES_PER_TURN`] frames, because a flow-control window full of tiny frames
@@ -110,8 +138,41 @@ impl FrameReceiver {
     }
 
     async fn receive(&mut self) -> Result<Option<Bytes>, RpcError> {
-        let received = poll_fn(|cx| self.stream.poll_receive(cx)).await;
-        received.inspect_err(|error| self.reset = error.kind() == ErrorKind::Truncated)
+        let received = poll_fn(|cx| match self.read_ahead.as_mut().and_then(|ahead| ahead.pop()) {
+            Some(chunk) => Poll::Ready(Ok(Some(chunk))),
+            None => self.stream.poll_receive(cx),
+        });
+        let chunk = received.await.inspect_err(|error| self.reset = error.kind() == ErrorKind::Truncated)?;
+        let bytes = chunk.as_ref().map_or(0, Bytes::len);
+        match &mut self.read_ahead {
+            Some(ahead) => ahead.credit.on_read(bytes),
+            None => self.received += bytes as u64,
+        }
+        Ok(chunk)
+    }
+
+    /// Waits for the start of the next message, and returns its size if the peer has announced it.
+    pub(crate) async fn announced_size(&mut self) -> Result<Option<usize>, RpcError> {
+        loop {
+            match self.reader.next_kind()? {
+                Some(kind) if kind == FrameKind::Size.byte() => break,
+                Some(_) => return Ok(None),
+                None => {
+                    let chunk = self.receive().await?.ok_or_else(truncated)?;
+                    self.reader.push(chunk);
+                }
+            }
+        }
+        let payload = self.payload_of(FrameKind::Size).await?;
+        Ok(Some(read_bytes(FrameKind::Size, &payload)?))
+    }
+
+    /// Grants the credit for an announced message of `bytes`, whose memory is reserved.
+    pub(crate) fn grant_message(&mut self, bytes: usize) {
+        let headers = HEADER_BYTES * bytes.div_ceil(FRAGMENT_BYTES);
+        if let Some(ahead) = &mut self.read_ahead {
+            ahead.credit.cover((bytes + headers).saturating_sub(self.reader.buffered_bytes()));
+        }
     }
 
     /// Reads a message of up to `bytes_max` bytes, which may consist of several fragments. Calls `count` with the

@@ -30,6 +30,7 @@ pub(crate) mod browser;
 #[cfg(qmux)]
 mod byte_stream;
 mod counter;
+pub(crate) mod credit;
 mod errors;
 pub(crate) mod frames;
 #[cfg(test)]
@@ -62,7 +63,7 @@ pub(crate) use ports::{ListeningSocket, Ports};
 pub(crate) use stream::{ReceiveStream, SendStream};
 #[cfg(tcp)]
 pub(crate) use tcp::connect_stream;
-pub(crate) use windows::streams_withheld;
+pub(crate) use windows::{Windows, streams_withheld};
 
 use crate::{
     Carrier, RpcError,

@@ -4,14 +4,45 @@ use crate::config::ConnectionSettings;
 
 /// The flow-control windows that an endpoint grants to its peers, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Windows {
-    pub(super) connection: u64,
-    pub(super) stream: u64,
+pub(crate) struct Windows {
+    pub(crate) connection: u64,
+    pub(crate) stream: u64,
+}
+
+impl Windows {
+    /// Returns the windows of the end that has opened a connection.
+    pub(crate) fn of_client(settings: &ConnectionSettings) -> Self {
+        windows(settings, CONNECTION_WINDOW_BYTES)
+    }
+
+    /// Returns the windows of the end that has accepted a connection.
+    pub(crate) fn of_server(settings: &ConnectionSettings) -> Self {
+        windows(settings, REQUESTS_WINDOW_BYTES)
+    }
+
+    /// Returns the windows that the requests of a serving half may fill.
+    pub(crate) fn for_requests(settings: &ConnectionSettings) -> Self {
+        let all = Self::of_server(settings);
+        Self { connection: if settings.is_duplex { all.part_for_requests() } else { all.connection }, ..all }
+    }
+
+    fn part_for_requests(self) -> u64 {
+        (self.connection / 4).min(REQUESTS_WINDOW_BYTES.into())
+    }
+
+    /// Returns the windows that the responses of a calling half may fill. If the peer makes calls too, its requests
+    /// need a part of the connection's window.
+    pub(crate) fn for_responses(settings: &ConnectionSettings) -> Self {
+        let all = Self::of_client(settings);
+        let requests = if settings.is_duplex { all.part_for_requests() } else { 0 };
+        // A carrier does not announce the last eighth of a stream's window, so data for it would stay with its sender.
+        Self { connection: all.connection - requests, stream: all.stream - all.stream / 8 }
+    }
 }
 
 /// Returns the flow-control windows of an endpoint. `connection` is the default window of a connection with calls in
 /// one direction, in bytes.
-pub(super) fn windows(settings: &ConnectionSettings, connection: u32) -> Windows {
+fn windows(settings: &ConnectionSettings, connection: u32) -> Windows {
     let connection = if settings.is_duplex { CONNECTION_WINDOW_BYTES + REQUESTS_WINDOW_BYTES } else { connection };
     Windows {
         connection: settings.connection_window_bytes.unwrap_or(connection).into(),
@@ -34,14 +65,13 @@ pub(crate) fn streams_withheld(streams_max: usize) -> usize {
 /// s2n-quic also permits this many new streams per round trip.
 pub(super) const RESPONSE_STREAMS_MAX: u64 = 1024;
 
-/// The default flow-control window for all responses on a connection, as set by the client. It has room for 57 streams
-/// that the application does not read, because up to a tenth of the window is not announced. s2n-quic's default has
-/// room for only three.
-pub(super) const CONNECTION_WINDOW_BYTES: u32 = 64 * 1024 * 1024;
+/// The default flow-control window for all responses on a connection, as set by the client. From a server without
+/// credit, it has room for 57 streams that the application does not read, because up to a tenth is not announced.
+const CONNECTION_WINDOW_BYTES: u32 = 64 * 1024 * 1024;
 
 /// The default flow-control window for one stream, and the smallest size of its send buffer in QUIC.
 pub(super) const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
 
-/// The default flow-control window for all requests on a connection, as set by the server. It has room for 16 streams
-/// whose handlers do not read, and for one that makes progress.
-pub(super) const REQUESTS_WINDOW_BYTES: u32 = 18 * STREAM_WINDOW_BYTES;
+/// The default flow-control window for all requests on a connection, as set by the server. From a client without
+/// credit, it has room for 16 streams whose handlers do not read, and for one that makes progress.
+const REQUESTS_WINDOW_BYTES: u32 = 18 * STREAM_WINDOW_BYTES;

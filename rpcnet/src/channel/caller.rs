@@ -12,7 +12,7 @@ use crate::{
     CallError, CallResult, CapturedMetadata, ErrorKind, Metadata, Method, MethodResult, Requests, ResponseStream,
     RpcError,
     call::{
-        Callee, Encode,
+        Callee, Encode, MessageQueue,
         signature::{ArgumentsOf, OutputOf, RequestOf, RequestTypes, Signature, WireOutcome},
     },
     codec::{self, Arguments, Cursor, ReceivedLists, ResponseLimits},
@@ -41,10 +41,16 @@ impl<C: Channel> Caller<C> {
         timeout: Option<Duration>,
         metadata: CapturedMetadata,
         forwarded_user: Option<Arc<str>>,
+        forwarded_requests: Option<Arc<MessageQueue>>,
     ) -> Self {
-        let errors = ApplicationErrors::Encoded;
-        let settings =
-            CallSettings { timeout, metadata: None, response_metadata: Some(metadata), errors, forwarded_user };
+        let settings = CallSettings {
+            timeout,
+            metadata: None,
+            response_metadata: Some(metadata),
+            errors: ApplicationErrors::Encoded,
+            forwarded_user,
+            forwarded_requests,
+        };
         Self { channel, settings }
     }
 

@@ -1,15 +1,21 @@
 //! The caller's end of a streaming call whose handler runs in the same process.
 
-use std::task::{self, Poll};
+use std::task::{self, Poll, ready};
 
 use bytes::Bytes;
 
-use crate::{RpcError, call::StreamingHandler};
+use crate::{
+    RpcError,
+    call::{Closed, StreamingHandler},
+};
 
 /// Applies a server's limits and statistics to the messages of a [`LocalStream`].
 pub(crate) trait StreamMeter: Send + Sync {
     /// Admits a request of `bytes`, and reserves memory for it and for the `queued` bytes before it.
     fn admit_request(&self, bytes: usize, queued: usize) -> Result<Box<dyn Send>, RpcError>;
+
+    /// Returns whether a request may be made before the handler awaits it.
+    fn has_room_ahead(&self) -> bool;
 
     fn count_responses(&self, bytes: usize);
 }
@@ -21,6 +27,16 @@ pub(crate) struct LocalStream {
 }
 
 impl LocalStream {
+    /// Waits until the caller may produce its next request.
+    pub(super) fn poll_room_for_request(&self, cx: &task::Context<'_>) -> Poll<Result<(), Closed>> {
+        let requests = &self.handler.requests;
+        ready!(requests.poll_room(cx))?;
+        if self.meter.as_ref().is_some_and(|meter| !meter.has_room_ahead()) {
+            ready!(requests.poll_awaited(cx));
+        }
+        Poll::Ready(Ok(()))
+    }
+
     pub(crate) fn push_request(&self, message: Bytes) -> Result<(), RpcError> {
         let requests = &self.handler.requests;
         let memory =

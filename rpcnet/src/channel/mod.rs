@@ -40,6 +40,7 @@ pub use json::{JsonClient, JsonStream};
 #[cfg(feature = "json")]
 pub use json_position::JsonPosition;
 pub(crate) use local_stream::{LocalStream, StreamMeter};
+pub(crate) use outbox::RequestCredit;
 pub(crate) use pump::encoded;
 use pump::{AnyRequests, RequestError, pump};
 pub use raw::{Availability, Behalf, Halves, Pending, Properties, RawChannel};

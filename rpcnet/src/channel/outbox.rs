@@ -1,11 +1,12 @@
 //! The requests of a streaming call that have not been passed to the carrier yet.
 
 use std::{
+    collections::VecDeque,
     future::poll_fn,
     mem,
     sync::{
         Arc, Weak,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     task::{self, Poll, Wake, Waker, ready},
 };
@@ -16,8 +17,12 @@ use tokio::sync::Semaphore;
 
 use crate::{
     call::Closed,
-    carrier::SendStream,
+    carrier::{
+        SendStream,
+        credit::{Credits, Sender, Subscription},
+    },
     codec::lend,
+    proto::{FIRST_CREDIT_BYTES, FrameKind, Grant, UNANNOUNCED_BYTES_MAX, bytes_frame},
     sys::{release_woken_task, runtime::spawn},
 };
 
@@ -26,38 +31,88 @@ pub(super) struct Outbox {
     shared: Arc<Shared>,
     /// The bytes that were waiting after the last addition, or 0 if the owner has sent them since.
     added_bytes: usize,
+    /// The bytes that may wait for credit before the owner has to. `None` if the server sets no limit.
+    beyond_credit_max: Option<usize>,
+}
+
+/// The server's part in the credit of a stream of requests.
+pub(crate) enum RequestCredit<'a> {
+    Unsupported,
+    /// The server only reports that its handler reads.
+    Reports(&'a Arc<Credits>),
+    /// The server sets a limit. The given number of bytes may wait for it, as they would in a send buffer.
+    Limits(&'a Arc<Credits>, usize),
 }
 
 struct Shared {
     state: Mutex<State>,
     /// Whether a task will send the frames.
     has_helper: AtomicBool,
+    /// The number of the server's grants.
+    grants: Arc<AtomicU64>,
 }
 
 struct State {
     send: SendStream,
+    /// Earlier batches, and large messages.
+    unsent: VecDeque<Bytes>,
+    unsent_bytes: usize,
     batch: Vec<u8>,
-    /// The rest of an earlier batch.
-    unsent: Bytes,
     has_sent: bool,
+    /// The offset up to which the carrier has the stream, and the one up to which the server permits it.
+    sent: u64,
+    limit: u64,
+    /// The task that waits for credit.
+    waker: Option<Waker>,
+    subscription: Option<Subscription>,
 }
 
 impl Outbox {
     /// Creates an outbox whose first bytes are `head`.
-    pub(super) fn new(send: SendStream, head: Vec<u8>) -> Self {
-        let state = Mutex::new(State { send, batch: head, unsent: Bytes::new(), has_sent: false });
-        Self { shared: Arc::new(Shared { state, has_helper: AtomicBool::new(false) }), added_bytes: 0 }
+    pub(super) fn new(send: SendStream, head: Vec<u8>, credit: RequestCredit<'_>) -> Self {
+        let (credits, beyond_credit_max) = match credit {
+            RequestCredit::Unsupported => (None, None),
+            RequestCredit::Reports(credits) => (Some(credits), None),
+            RequestCredit::Limits(credits, bytes) => (Some(credits), Some(bytes)),
+        };
+        let shared = Arc::new_cyclic(|shared: &Weak<Shared>| {
+            let subscription = credits.and_then(|credits| credits.subscribe(send.id(), Weak::clone(shared) as _));
+            let is_limited = subscription.is_some() && beyond_credit_max.is_some();
+            let state = State {
+                send,
+                unsent: VecDeque::new(),
+                unsent_bytes: 0,
+                batch: head,
+                has_sent: false,
+                sent: 0,
+                limit: if is_limited { FIRST_CREDIT_BYTES as u64 } else { u64::MAX },
+                waker: None,
+                subscription,
+            };
+            Shared { state: Mutex::new(state), has_helper: AtomicBool::new(false), grants: Arc::default() }
+        });
+        Self { shared, added_bytes: 0, beyond_credit_max }
     }
 
-    /// Moves the content of `frames` to the batch.
+    /// Tells a server that sets a limit the size of the next message, so that it can grant all of it at once.
+    pub(super) fn announce(&mut self, message_bytes: usize) {
+        if message_bytes > UNANNOUNCED_BYTES_MAX && self.beyond_credit_max.is_some() {
+            self.shared.state.lock().batch.extend_from_slice(&bytes_frame(FrameKind::Size, message_bytes));
+        }
+    }
+
+    /// Takes the content of `frames`.
     pub(super) fn add(&mut self, frames: &mut Vec<u8>) {
         let mut state = self.shared.state.lock();
+        if state.batch.len().max(frames.len()) >= BATCH_BYTES {
+            state.close_batch();
+        }
         if state.batch.is_empty() {
             mem::swap(&mut state.batch, frames);
         } else {
             state.batch.append(frames);
         }
-        self.added_bytes = state.batch.len() + state.unsent.len();
+        self.added_bytes = state.batch.len() + state.unsent_bytes;
         if frames.capacity() > BATCH_BYTES {
             *frames = Vec::new();
         }
@@ -67,7 +122,14 @@ impl Outbox {
     pub(super) fn abandon(&mut self) -> bool {
         let mut state = self.shared.state.lock();
         state.batch.clear();
+        state.unsent.clear();
+        state.unsent_bytes = 0;
         state.has_sent
+    }
+
+    /// Returns a counter that grows while the server's handler reads.
+    pub(super) fn grants(&self) -> Arc<AtomicU64> {
+        Arc::clone(&self.shared.grants)
     }
 
     /// Passes all frames to the carrier.
@@ -78,17 +140,30 @@ impl Outbox {
     }
 
     /// Makes sure that the frames are sent even if this thread does not return to its runtime. Returns `Pending` while
-    /// the carrier has no room for a full batch.
+    /// there is no room for a full batch.
     pub(super) fn poll_hand_over(&mut self, cx: &mut task::Context<'_>) -> Poll<Result<(), Closed>> {
         if self.added_bytes >= BATCH_BYTES {
-            ready!(self.poll_flush(cx))?;
-            release_woken_task();
-        } else if self.added_bytes > 0 && !self.shared.has_helper.load(Ordering::SeqCst) {
+            if self.poll_flush(cx)?.is_ready() {
+                release_woken_task();
+                return Poll::Ready(Ok(()));
+            }
+            if !self.may_wait_for_credit() {
+                return Poll::Pending;
+            }
+        }
+        if self.added_bytes > 0 && !self.shared.has_helper.load(Ordering::SeqCst) {
             self.shared.has_helper.store(true, Ordering::SeqCst);
             Arc::new(Helper { shared: Arc::downgrade(&self.shared), owner: cx.waker().clone() }).spawn();
             release_woken_task();
         }
         Poll::Ready(Ok(()))
+    }
+
+    /// Returns whether the frames lack credit, and are so few that the owner may add more.
+    fn may_wait_for_credit(&self) -> bool {
+        let state = self.shared.state.lock();
+        let waiting = state.unsent_bytes + state.batch.len();
+        state.sent == state.limit && self.beyond_credit_max.is_some_and(|bytes_max| waiting < bytes_max)
     }
 
     /// Waits until everything has reached the peer's process, or the stream has failed.
@@ -101,12 +176,24 @@ impl Outbox {
     /// Ends the stream with [`SendStream::end_request`]. It is reset if the helper is still sending.
     pub(super) fn finish(self, undelivered: &Arc<Semaphore>) {
         if let Some(shared) = Arc::into_inner(self.shared) {
-            shared.state.into_inner().send.end_request(true, undelivered);
+            let state = shared.state.into_inner();
+            state.send.end_request(state.unsent.is_empty(), undelivered);
         }
     }
 }
 
-/// Flushes in tasks of its own, whenever the carrier has room. It ends when all is sent, or the owner flushes.
+impl Sender for Shared {
+    fn on_grant(&self, grant: Grant) {
+        self.grants.fetch_add(1, Ordering::Relaxed);
+        let mut state = self.state.lock();
+        state.limit = state.limit.max(grant.limit);
+        let waker = state.waker.take();
+        drop(state);
+        waker.into_iter().for_each(Waker::wake);
+    }
+}
+
+/// Flushes in tasks of its own, whenever there is room. It ends when all is sent, or the owner flushes.
 struct Helper {
     shared: Weak<Shared>,
     /// The carrier keeps only one waker, and the owner may be waiting for it too.
@@ -132,16 +219,53 @@ impl Wake for Helper {
 }
 
 impl State {
+    fn close_batch(&mut self) {
+        if !self.batch.is_empty() {
+            self.unsent_bytes += self.batch.len();
+            self.unsent.push_back(lend(mem::take(&mut self.batch)));
+        }
+    }
+
     fn poll_flush(&mut self, cx: &mut task::Context<'_>) -> Poll<Result<(), Closed>> {
         loop {
             if self.unsent.is_empty() {
-                if self.batch.is_empty() {
-                    return Poll::Ready(Ok(()));
-                }
-                self.unsent = lend(mem::take(&mut self.batch));
+                self.close_batch();
             }
+            if self.unsent.is_empty() {
+                return Poll::Ready(Ok(()));
+            }
+            let credit = ready!(self.poll_credit(cx));
+            let Some(first) = self.unsent.front_mut() else { continue };
+            let mut part = first.slice(..credit.min(first.len()));
+            let bytes = part.len();
             self.has_sent = true;
-            ready!(self.send.poll_send(&mut self.unsent, cx)).map_err(|_| Closed)?;
+            let polled = self.send.poll_send(&mut part, cx);
+            self.advance(bytes - part.len());
+            ready!(polled).map_err(|_| Closed)?;
+        }
+    }
+
+    /// Returns the number of bytes that may be sent, once there are any.
+    fn poll_credit(&mut self, cx: &task::Context<'_>) -> Poll<usize> {
+        if self.sent == self.limit {
+            let borrowed =
+                self.subscription.as_ref().and_then(|subscription| subscription.borrow_allowance(self.limit));
+            let Some(limit) = borrowed else {
+                self.waker = Some(cx.waker().clone());
+                return Poll::Pending;
+            };
+            self.limit = limit;
+        }
+        Poll::Ready(usize::try_from(self.limit - self.sent).unwrap_or(usize::MAX))
+    }
+
+    /// Removes the `bytes` that the carrier has taken.
+    fn advance(&mut self, bytes: usize) {
+        self.sent += bytes as u64;
+        self.unsent_bytes -= bytes;
+        match self.unsent.front_mut() {
+            Some(first) if first.len() > bytes => bytes::Buf::advance(first, bytes),
+            _ => drop(self.unsent.pop_front()),
         }
     }
 }

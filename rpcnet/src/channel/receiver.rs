@@ -15,6 +15,7 @@ use crate::{
     call::{Response, StreamingCall, Timeline, debug_fields},
     carrier::{
         ReceiveStream,
+        credit::Receiver,
         frames::{FRAMES_PER_TURN, join, truncated},
     },
     codec::{Body, BodyBuilder},
@@ -26,6 +27,8 @@ use crate::{
 pub(crate) enum ResponseSource {
     Stream {
         stream: ReceiveStream,
+        /// `None` if the server does not obey credit.
+        credit: Option<Box<Receiver>>,
         /// The connection of the stream. Holding it keeps the connection open.
         connection: Box<dyn StreamConnection>,
     },
@@ -123,6 +126,10 @@ pub struct ResponseReceiver {
 }
 
 impl ResponseReceiver {
+    pub(super) fn lacks_credit(&self) -> bool {
+        matches!(self.source, ResponseSource::Stream { credit: None, .. })
+    }
+
     pub(crate) fn new(source: ResponseSource, message_bytes_max: usize) -> Self {
         Self {
             source,
@@ -294,6 +301,12 @@ impl ResponseReceiver {
                     }
                 }
             }
+            FrameKind::Probe => {
+                if let ResponseSource::Stream { credit: Some(credit), .. } = &self.source {
+                    credit.report(true);
+                }
+                Ok(None)
+            }
             kind => Err(self.source.protocol_error(ProtocolError::UnexpectedFrame { kind: kind.byte() })),
         }
     }
@@ -302,7 +315,13 @@ impl ResponseReceiver {
 impl ResponseSource {
     fn poll_chunk(&mut self, cx: &mut task::Context<'_>) -> Poll<Result<Option<Bytes>, RpcError>> {
         match self {
-            Self::Stream { stream, connection } => stream.poll_receive(cx).map_err(|error| connection.explain(error)),
+            Self::Stream { stream, credit, connection } => {
+                let chunk = ready!(stream.poll_receive(cx)).map_err(|error| connection.explain(error))?;
+                if let (Some(chunk), Some(credit)) = (&chunk, credit) {
+                    credit.on_read(chunk.len());
+                }
+                Poll::Ready(Ok(chunk))
+            }
             Self::InProcess(stream) => stream.poll_frames(cx).map(Option::transpose),
         }
     }

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     CapturedMetadata, Metadata, Method, RpcError,
-    call::{AnyRequest, Callee, StreamingCall, UnaryCall, time_spent::WaitingCall},
+    call::{AnyRequest, Callee, MessageQueue, StreamingCall, UnaryCall, time_spent::WaitingCall},
     codec::Body,
     proto::Encoding,
     slots::current_ticket,
@@ -25,6 +25,7 @@ pub(super) struct CallSettings {
     pub(super) response_metadata: Option<CapturedMetadata>,
     pub(super) errors: ApplicationErrors,
     pub(super) forwarded_user: Option<Arc<str>>,
+    pub(super) forwarded_requests: Option<Arc<MessageQueue>>,
 }
 
 /// The form in which typed calls return the errors of handlers.
@@ -84,6 +85,7 @@ impl CallSettings {
         let mut call = StreamingCall::new(callee, self.timeout, properties.default_timeout(), self.metadata.clone());
         call.response_metadata.clone_from(&self.response_metadata);
         call.forwarded_user.clone_from(&self.forwarded_user);
+        call.forwarded_requests.clone_from(&self.forwarded_requests);
         if self.is_forwarding() && call.deadline.is_none() && properties.timeout.is_none() {
             call.leave_timeout_to_caller();
         }

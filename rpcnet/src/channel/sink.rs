@@ -1,19 +1,25 @@
 //! The sending end of a streaming call.
 
 use std::{
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
     task::{self, Poll},
 };
 
 use tokio::sync::Semaphore;
 
-use super::{LocalStream, outbox::Outbox};
+use super::{
+    LocalStream,
+    outbox::{Outbox, RequestCredit},
+};
 use crate::{
     Executed, RpcError,
     call::{Closed, call_cancelled, debug_fields},
     carrier::SendStream,
     codec::SentLists,
-    proto::{Encoding, begin_message, end_message, put_end},
+    proto::{Encoding, begin_message, end_message, put_end, put_message},
     sys::release_woken_task,
 };
 
@@ -41,16 +47,23 @@ enum SinkTarget {
 }
 
 impl RequestSink {
-    /// Creates a sink for a stream whose first bytes are `head`. `undelivered` contains the connection's permits
-    /// for [`SendStream::end_request`].
+    /// Creates a sink for a stream that starts with `head`, and the message `first` if there is one. `undelivered`
+    /// contains the connection's permits for [`SendStream::end_request`].
     pub(crate) fn on_stream(
-        send: SendStream,
-        head: Vec<u8>,
+        (send, credit): (SendStream, RequestCredit<'_>),
+        (head, first): (Vec<u8>, Option<&[u8]>),
         encoding: Encoding,
         message_bytes_max: usize,
         undelivered: Arc<Semaphore>,
     ) -> Self {
-        let target = SinkTarget::Stream { outbox: Outbox::new(send, head), frame: Vec::new(), undelivered };
+        let mut outbox = Outbox::new(send, head, credit);
+        let mut frame = Vec::new();
+        if let Some(first) = first {
+            put_message(&mut frame, first);
+            outbox.announce(first.len());
+            outbox.add(&mut frame);
+        }
+        let target = SinkTarget::Stream { outbox, frame, undelivered };
         Self { target, lists: SentLists::new(encoding), message_bytes_max }
     }
 
@@ -58,6 +71,14 @@ impl RequestSink {
         // The handler's new task waits for this thread, like a reader that was just woken.
         let target = SinkTarget::InProcess(LocalHandler { stream, was_waiting: true, is_finished: false });
         Self { target, lists: SentLists::new(encoding), message_bytes_max: usize::MAX }
+    }
+
+    /// Returns the means to tell whether the handler still reads.
+    pub(super) fn progress(&self) -> ReadProgress {
+        match &self.target {
+            SinkTarget::Stream { outbox, .. } => ReadProgress::Grants(outbox.grants()),
+            SinkTarget::InProcess(LocalHandler { stream, .. }) => ReadProgress::Local(Arc::clone(stream)),
+        }
     }
 
     /// Waits until the server has received all requests, or the stream has failed.
@@ -90,7 +111,10 @@ impl RequestSink {
                 let encoded = encode(&mut self.lists, frame)
                     .and_then(|()| check_size(frame.len() - start.message(), self.message_bytes_max));
                 match encoded {
-                    Ok(()) => end_message(frame, start),
+                    Ok(()) => {
+                        outbox.announce(frame.len() - start.message());
+                        end_message(frame, start);
+                    }
                     Err(_) => frame.clear(),
                 }
                 outbox.add(frame);
@@ -125,7 +149,7 @@ impl RequestSink {
                 if std::mem::take(was_waiting) {
                     release_woken_task();
                 }
-                stream.handler.requests.poll_room(cx)
+                stream.poll_room_for_request(cx)
             }
         }
     }
@@ -148,6 +172,21 @@ impl RequestSink {
         match self.target {
             SinkTarget::Stream { outbox, undelivered, .. } => outbox.finish(&undelivered),
             SinkTarget::InProcess(mut handler) => handler.is_finished = true,
+        }
+    }
+}
+
+/// A counter that changes while a handler reads the requests of its call.
+pub(super) enum ReadProgress {
+    Grants(Arc<AtomicU64>),
+    Local(Arc<LocalStream>),
+}
+
+impl ReadProgress {
+    pub(super) fn get(&self) -> u64 {
+        match self {
+            Self::Grants(grants) => grants.load(Ordering::Relaxed),
+            Self::Local(stream) => stream.handler.requests.progress(),
         }
     }
 }

@@ -16,12 +16,13 @@ use super::{
     intercepted::{intercept_response, intercept_responses},
     pump,
     responses::{PumpTask, RequestState, collect_response},
+    sink::ReadProgress,
 };
 use crate::{
     Executed, RpcError,
     call::{Phase, StreamingCall, Verdict, deadline_exceeded, race},
     codec::SentLists,
-    sys::runtime::{Instant, sleep, spawn, timeout_at},
+    sys::runtime::{Instant, sleep, sleep_until, spawn, timeout_at},
 };
 
 /// Appends a request that is already encoded.
@@ -235,22 +236,67 @@ async fn exchange(
     requests: AnyRequests<'_>,
 ) -> Result<Bytes, RpcError> {
     let mut response = pin!(collect_response(receiver, &call.response_metadata));
+    let mut reads = Reads::new(sink.progress(), call);
     call.timeline.enter(Phase::Requests);
+    let sending = async {
+        pump(sink, requests, &call.messages).await?;
+        // Requests that are still in transit do not count towards the timeout.
+        sink.delivered().await;
+        Ok::<_, RpcError>(())
+    };
     tokio::select! {
         biased;
         // The handler may return before it has read all requests.
         response = &mut response => return response,
-        sent = pump(sink, requests, &call.messages) => sent?,
-    }
-    tokio::select! {
-        biased;
-        response = &mut response => return response,
-        // Requests that are still in transit do not count towards the timeout.
-        () = sink.delivered() => {}
+        sent = sending => sent?,
+        () = async { loop { reads.next().await } }, if call.forwarded_requests.is_some() => {}
     }
     call.timeline.enter(Phase::Response);
-    within(call.response_deadline(), response).await
+    reads.has_changed();
+    // Neither do requests that the handler is still reading.
+    loop {
+        tokio::select! {
+            biased;
+            response = &mut response => return response,
+            () = reads.next() => {}
+            () = sleep_until(call.response_deadline()) => return Err(deadline_exceeded(Executed::Maybe)),
+        }
+    }
 }
+
+/// Notices that the handler of an upload reads its requests, and tells the caller of a director.
+struct Reads<'a> {
+    progress: ReadProgress,
+    seen: u64,
+    call: &'a StreamingCall,
+}
+
+impl<'a> Reads<'a> {
+    fn new(progress: ReadProgress, call: &'a StreamingCall) -> Self {
+        Self { seen: progress.get(), progress, call }
+    }
+
+    /// Waits until the handler has read more.
+    async fn next(&mut self) {
+        loop {
+            sleep(READS_CHECK_INTERVAL).await;
+            if self.has_changed() {
+                return;
+            }
+        }
+    }
+
+    fn has_changed(&mut self) -> bool {
+        let has_changed = std::mem::replace(&mut self.seen, self.progress.get()) != self.seen;
+        if let Some(requests) = self.call.forwarded_requests.as_ref().filter(|_| has_changed) {
+            requests.note_progress();
+        }
+        has_changed
+    }
+}
+
+/// How often an upload checks whether its handler still reads. Servers report it at the same interval.
+const READS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) async fn within<T>(
     deadline: Instant,

@@ -140,6 +140,13 @@ impl Client {
                 call.timeline.end_attempt();
                 continue;
             }
+            // A callback must not wait for memory, which the calls that wait for it may hold.
+            if connection.can_wait_after(&error) && !connection.is_callback() {
+                owner.get_or_insert_with(|| managed.owner_on(&connection));
+                call.wait_for_memory();
+                call.timeline.end_attempt();
+                continue;
+            }
             if ends_connection(&error) {
                 // The connection's tasks may not have noticed yet that the connection can't be used for new calls.
                 connection.drain();

@@ -192,8 +192,7 @@ impl ConnectionSettings {
     }
 }
 
-/// The default maximum number of concurrent streaming calls. It is enough for the subscriptions of most clients. Each
-/// stream may use 64 KiB of the server's memory for messages.
+/// The default maximum number of concurrent streaming calls. It is enough for the subscriptions of most clients.
 const STREAMS_DEFAULT: u32 = 1024;
 
 /// Defines the builder methods that client and server have in common. `self.connection` is a [`ConnectionDraft`].
@@ -230,8 +229,8 @@ macro_rules! connection_setters {
             ///
             /// Must be between 16 KiB and 4 GiB - 1. The window limits the number of unread bytes that the peer may
             /// send on all streams together. For full throughput, it must be at least the bandwidth multiplied by the
-            /// round-trip time. The unread data of all streams counts towards the window, so streams that are not read
-            /// can block all other calls on the connection.
+            /// round-trip time. Streams that are not read get only a part of it. With a peer of 0.2.2 or earlier, they
+            /// can fill the window, and so block all other calls on the connection.
             pub fn with_connection_window_size(bytes: u32) => connection.settings.connection_window_bytes = Some(bytes);
 
             /// Sets the flow control window of a single stream, in bytes (default: 1 MiB).
@@ -252,10 +251,6 @@ macro_rules! connection_setters {
             /// wait until another one ends, or fail at their deadline. The first call that has to wait is logged. Unary
             /// calls do not count, whatever their size: see
             /// [`with_max_unary_calls_per_connection`](crate::ServerConfigBuilder::with_max_unary_calls_per_connection).
-            ///
-            /// If a client address has more than four connections, the server allows fewer streaming calls on the
-            /// additional connections, but at least 79 (128 QUIC streams, of which 49 are reserved for other purposes).
-            /// Otherwise, one client could use up the server's memory with idle streams.
             pub fn with_max_streaming_calls_per_connection(calls: u32) => connection.settings.streams_max = calls;
         }
 

@@ -224,7 +224,7 @@ impl ServerConfig {
 /// | other transports (`tcp`) | `with_tcp_fallback`, `with_unix_socket` |
 /// | browsers (`websocket`) | `with_allowed_origins`, `with_development_origins`, `with_plaintext_websocket`, `with_trusted_proxies` |
 /// | limits of calls and connections | [`with_max_concurrent_calls`](Self::with_max_concurrent_calls), [`with_max_unary_calls_per_connection`](Self::with_max_unary_calls_per_connection), [`with_max_streaming_calls_per_connection`](Self::with_max_streaming_calls_per_connection), [`with_max_connections`](Self::with_max_connections), [`with_max_concurrent_handshakes`](Self::with_max_concurrent_handshakes) |
-/// | limits of memory | [`with_max_depth`](Self::with_max_depth), [`with_max_memory_for_messages`](Self::with_max_memory_for_messages), [`with_max_memory_per_connection`](Self::with_max_memory_per_connection) |
+/// | limits of memory | [`with_max_depth`](Self::with_max_depth), [`with_memory_budget`](Self::with_memory_budget), [`with_max_memory_for_messages`](Self::with_max_memory_for_messages), [`with_max_memory_per_connection`](Self::with_max_memory_per_connection) |
 /// | timeouts | [`with_silence_timeout`](Self::with_silence_timeout), [`with_idle_timeout`](Self::with_idle_timeout), [`with_max_unary_timeout`](Self::with_max_unary_timeout), [`with_stall_timeout`](Self::with_stall_timeout), [`with_handshake_timeout`](Self::with_handshake_timeout), [`with_stuck_after`](Self::with_stuck_after), [`with_keep_alive_interval`](Self::with_keep_alive_interval), [`with_max_connection_age`](Self::with_max_connection_age) |
 /// | calls in both directions | [`with_calls_to_clients`](Self::with_calls_to_clients) |
 /// | restarts without downtime | [`with_handover_socket`](Self::with_handover_socket), [`with_shared_reset_secret`](Self::with_shared_reset_secret) |
@@ -326,53 +326,56 @@ impl ServerConfigBuilder {
         /// Must be between 1 and 100,000,000. Further connections are closed immediately.
         pub fn with_max_connections(connections: usize) => limits.max_connections = connections;
 
-        /// Sets the maximum memory for the messages of all clients together, in bytes (default: 128 MiB, or 16 times
-        /// the maximum message size if that is more).
+        /// Sets the memory for the messages of all clients together, in bytes, beyond which senders wait (default:
+        /// 128 MiB, or 16 times the maximum message size if that is more).
         ///
-        /// Must be at least twice the maximum message size. The limit applies to requests until their handlers have
-        /// finished, stream messages until their handlers receive them, and responses until the client has acknowledged
-        /// them. Requests and responses of up to 1 KiB do not count, nor does unread data in QUIC's buffers (see
-        /// [`with_connection_window_size`](Self::with_connection_window_size)).
+        /// Must be at least twice the maximum message size. Requests count until their handlers have finished, stream
+        /// messages until their handlers receive them, and responses until the client has acknowledged them. Requests
+        /// and responses of up to 1 KiB do not count.
+        ///
+        /// Each connection may use as much as remains free. Beyond that, its requests wait at the client until their
+        /// deadline, and handlers wait before they produce large responses. A `ClusterClient` tries other workers
+        /// first. Results that exist are delivered, so the usage can exceed the budget for a while. Clients of 0.2.2
+        /// and earlier cannot wait: their large requests are refused as [`Overloaded`](crate::ErrorKind::Overloaded).
         ///
         /// Decoded values also count if they take more memory than their encoding: a list of a million small numbers is
         /// 1 MB long in a request, and 8 MB in a `Vec<u64>`. Arguments count until their handler has finished, and an
-        /// item of a stream until the handler requests the next one. If arguments do not fit, the call is refused as
-        /// [`Overloaded`](crate::ErrorKind::Overloaded) before its handler runs. If an item does not fit, the handler's
-        /// stream ends with this error. A value that needs more than 70% of the limit can never fit, and the error is
-        /// [`MessageTooLarge`](crate::ErrorKind::MessageTooLarge).
+        /// item of a stream until the handler requests the next one. If an item does not fit into 1.5 times the budget,
+        /// the handler's stream ends with `Overloaded`. A value that needs more than 70% of the budget can never fit,
+        /// and the error is [`MessageTooLarge`](crate::ErrorKind::MessageTooLarge).
+        pub fn with_memory_budget(bytes: usize) => limits.memory_budget = Some(bytes);
+
+        /// Replaces the [budget](Self::with_memory_budget) with a maximum in bytes, beyond which calls are refused
+        /// instead of waiting (default: none).
         ///
-        /// Each connection has a share: it may use at most as much memory as remains free. Thus a single greedy client
-        /// gets half of the limit, and two get a third each. The share is always enough for one message of the maximum
-        /// size. A client that has used up its share must read earlier responses before its next calls start. Large
-        /// requests are refused as [`Overloaded`](crate::ErrorKind::Overloaded) when half of the share is in use. A
-        /// response that does not fit is discarded, and its call fails as `Overloaded`. If the memory is exhausted and
-        /// a client that uses little of it needs more, the server disconnects the client that uses the most, provided
-        /// that it uses several times as much.
-        ///
-        /// Large items of a stream wait for memory, as long as all waiting items take less than a quarter of the limit.
-        /// They wait without a time limit if clients can make room by reading their streams, and otherwise for up to
-        /// the [stall timeout](Self::with_stall_timeout).
+        /// Must be at least twice the maximum message size. Each open stream also counts 8 KiB. A connection's share is
+        /// always enough for one message of the maximum size. Large requests are refused as
+        /// [`Overloaded`](crate::ErrorKind::Overloaded) when half of the share is in use. An upload fails if its
+        /// unread data does not fit. A unary response that does not fit is discarded, and its call fails as
+        /// `Overloaded`. Streams of responses wait. If the memory is exhausted and a client that uses little of it
+        /// needs more, the server disconnects the client that uses the most, provided that it uses several times as
+        /// much.
         pub fn with_max_memory_for_messages(bytes: usize) => limits.buffer_bytes_max = Some(bytes);
 
-        /// Sets the maximum memory for the messages of one connection, in bytes (default: only the share that
-        /// [`with_max_memory_for_messages`](Self::with_max_memory_for_messages) describes).
+        /// Sets the maximum memory for the messages of one connection, in bytes (default: only its share of the
+        /// [budget](Self::with_memory_budget)).
         ///
-        /// Must be at least twice the maximum message size, and at most the limit for all clients. When a connection
-        /// reaches its limit, its calls wait or fail as described for `with_max_memory_for_messages`.
+        /// Must be at least twice the maximum message size, and at most the limit for all clients. With this setting,
+        /// calls are refused as described for [`with_max_memory_for_messages`](Self::with_max_memory_for_messages).
         pub fn with_max_memory_per_connection(bytes: usize) => limits.buffer_bytes_per_connection_max = Some(bytes);
 
-        /// Sets how long a client may make no progress before it is disconnected (default: 30 s).
+        /// Sets how long a client may make no progress before it is disconnected (default: only a stalled call is
+        /// cancelled, after other calls have needed its memory for 30 s).
         ///
-        /// Must be between 1 ms and 24 h. The server disconnects a client if it has started to send a request or
-        /// message and does not continue, if it does not read responses, or if it opens a stream and sends nothing. The
-        /// disconnection may take up to 1.5 times the timeout. A client is not disconnected while one of its streams
-        /// waits for the handler to read it. The timeout is four times as long for a client that only leaves responses
-        /// of streaming calls unread, up to 8 MiB or, over QUIC, eight [stream windows](Self::with_stream_window_size),
-        /// because QUIC reports late that a client has read data. Other traffic on the connection counts as progress.
+        /// Must be between 1 ms and 24 h. With this setting, the server disconnects a client if it has started to send
+        /// a request or message and does not continue, or if it does not read responses. The disconnection may take up
+        /// to 1.5 times the timeout. A client is not disconnected while one of its streams waits for the handler to
+        /// read it. The timeout is four times as long for a client that only leaves responses of streaming calls
+        /// unread, up to 8 MiB or, over QUIC, eight [stream windows](Self::with_stream_window_size), because clients
+        /// report late that they have read data. Other traffic on the connection counts as progress.
         ///
-        /// The timeout also limits how long a response stream waits for memory, unless clients can make room by reading
-        /// their streams (see [`with_max_memory_for_messages`](Self::with_max_memory_for_messages)).
-        pub fn with_stall_timeout(timeout: Duration) => limits.stall_timeout = timeout;
+        /// A client that opens a stream and sends nothing is always disconnected after this time, or 30 s.
+        pub fn with_stall_timeout(timeout: Duration) => limits.stall_timeout = Some(timeout);
 
         /// Sets the maximum duration of a unary call (default: 1 hour).
         ///
@@ -680,10 +683,11 @@ mod tests {
     #[test]
     fn every_limit_is_validated() {
         type Change = fn(ServerConfigBuilder) -> ServerConfigBuilder;
-        let changes: [(&str, Change); 15] = [
+        let changes: [(&str, Change); 16] = [
             ("with_max_unary_timeout", |builder| builder.with_max_unary_timeout(Duration::ZERO)),
             ("with_stall_timeout", |builder| builder.with_stall_timeout(Duration::ZERO)),
             ("with_max_memory_per_connection", |builder| builder.with_max_memory_per_connection(1 << 20)),
+            ("with_memory_budget", |builder| builder.with_memory_budget(1 << 20)),
             ("with_max_memory_for_messages", |builder| builder.with_max_memory_for_messages(1 << 20)),
             ("with_max_message_size", |builder| builder.with_max_message_size(0)),
             ("with_max_depth", |builder| builder.with_max_depth(0)),

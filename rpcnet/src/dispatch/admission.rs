@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::{Evidence, Gate, MethodRoute, call_login::CallLogin, router::is_optional_method};
 use crate::{
     Metadata, MethodKind, PeerIdentity,
-    limits::Share,
+    limits::{Share, out_of_memory},
     proto::{CloseCode, Encoding, Fields, Status},
     service::Reply,
 };
@@ -98,8 +98,8 @@ impl Gate {
                 metadata = decode_metadata(share, fields).map_err(|status| self.refuse(Some(route), status))?;
             }
             if !has_memory(share, arrival, &metadata) {
-                route.refused.fetch_add(1, Ordering::Relaxed);
-                return Err(Reply::status(share.refuse_for_memory(), ""));
+                route.refused.fetch_add(u64::from(!share.can_wait()), Ordering::Relaxed);
+                return Err(no_memory(share));
             }
             if !arrival.is_streaming() {
                 let longest = share.limits().timeout_max;
@@ -206,8 +206,8 @@ fn decode_metadata(share: &Share, fields: &Fields) -> Result<Metadata, Status> {
 #[inline]
 fn has_memory(share: &Share, arrival: Arrival, metadata: &Metadata) -> bool {
     match arrival {
-        Arrival::Whole(bytes) => share.has_room_on_lane(bytes + metadata.memory_bytes()),
-        Arrival::Unary | Arrival::Streaming(_) => share.has_room_for_stream(),
+        Arrival::Whole(bytes) => share.has_room_for_request(bytes + metadata.memory_bytes()),
+        Arrival::Unary | Arrival::Streaming(_) => share.has_room_for_stream(arrival.is_streaming()),
     }
 }
 
@@ -218,3 +218,14 @@ pub(crate) fn count_late_refusal(share: &Share, reply: &Reply) {
         share.accounts.refusals.count_status(reply.status);
     }
 }
+
+/// Counts a call for which there is no memory, and returns its reply.
+#[cold]
+pub(crate) fn no_memory(share: &Share) -> Reply {
+    share.count_refusal();
+    Reply::status(Status::Overloaded, out_of_memory(share).to_string())
+}
+
+/// The pause before a call that has waited for memory is refused again, because its decoded value does not fit. Its
+/// caller repeats it at once.
+pub(crate) const DECODING_PAUSE: Duration = Duration::from_millis(250);

@@ -13,6 +13,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use super::{MessageBytes, Router, computing::Cores, spare_threads::Stage};
 use crate::{
     ServerConfig,
+    carrier::Windows,
     config::InlineHandlers,
     limits::{Accounts, Share},
     login::{HookRunner, LoginPolicy},
@@ -41,6 +42,8 @@ pub(crate) struct Host {
     /// The hashed id of the cluster node, or 0 if there is none yet.
     pub(crate) node: Arc<AtomicU64>,
     pub(crate) compression: Compression,
+    /// The windows of the carriers for requests.
+    pub(crate) windows: Windows,
     pub(crate) hello_timeout: Duration,
     pub(crate) hook_runner: HookRunner,
     /// `None` if the server requires no login.
@@ -77,6 +80,7 @@ impl Host {
             lanes: AtomicUsize::new(0),
             node,
             compression: settings.connection.compression,
+            windows: Windows::for_requests(&settings.connection),
             hello_timeout: settings.handshake_timeout,
         }
     }

@@ -6,7 +6,7 @@
 //! 1. [`admission`] checks the caller, its [`login`] and the limits, and sets the deadline.
 //! 2. [`start`] creates the context, and polls a fast handler once.
 //! 3. [`tasks`] gives every other handler a task of its own.
-//! 4. In that task, a [`ReplyFuture`] waits for a slot and for a core, and runs the handler until the call ends.
+//! 4. In that task, a [`ReplyFuture`] waits for a slot, a core and memory, and runs the handler until the call ends.
 
 mod admission;
 mod backlog;
@@ -21,6 +21,7 @@ mod message_bytes;
 mod offload;
 mod pauses;
 mod reply_future;
+mod response_memory;
 mod router;
 mod spare_threads;
 mod start;
@@ -35,7 +36,7 @@ use std::sync::{
 
 use tokio::{runtime::Handle, sync::Semaphore};
 
-pub(crate) use admission::{AdmittedCall, Arrival, CallRequest, count_late_refusal};
+pub(crate) use admission::{AdmittedCall, Arrival, CallRequest, DECODING_PAUSE, count_late_refusal, no_memory};
 pub(crate) use host::Host;
 pub(crate) use local::LocalSession;
 pub(crate) use login::{Evidence, Exemption};
@@ -45,13 +46,7 @@ pub(crate) use router::{MethodRoute, Router};
 pub(crate) use start::{Begun, Starter};
 pub(crate) use streaming_handler::QUEUE_BYTES_MAX;
 
-use crate::{
-    call::Origin,
-    config::InlineHandlers,
-    limits::{ResponseSizes, Share},
-    reflection::internal::CallerUsage,
-    slots::Holder,
-};
+use crate::{call::Origin, config::InlineHandlers, limits::Share, reflection::internal::CallerUsage, slots::Holder};
 
 /// Admits and starts the calls of one caller.
 pub(crate) struct Gate {
@@ -62,7 +57,6 @@ pub(crate) struct Gate {
     pub(crate) origin: Arc<Origin>,
     /// Identifies the caller in the pools of slots.
     pub(crate) holder: Holder,
-    pub(crate) response_sizes: ResponseSizes,
     /// The maximum size of a request to a server.
     request_bytes_max: usize,
     /// `None` if the handlers belong to no server.
@@ -115,7 +109,6 @@ impl Gate {
             inline_handlers: InlineHandlers::Never,
             origin: Arc::new(origin),
             holder: NEXT_HOLDER.fetch_add(1, Ordering::Relaxed),
-            response_sizes: ResponseSizes::default(),
             request_bytes_max: usize::MAX,
             limits: None,
             login: None,

@@ -1,9 +1,9 @@
 //! Runs a handler until it completes, is cancelled or exceeds its deadline.
 
 use std::{
-    future::{Future, poll_fn},
+    future::Future,
     panic::{AssertUnwindSafe, catch_unwind},
-    pin::{Pin, pin},
+    pin::Pin,
     sync::Arc,
     task::{self, Poll, ready},
     time::Duration,
@@ -12,7 +12,6 @@ use std::{
 use futures::{
     FutureExt,
     future::{BoxFuture, MaybeDone, maybe_done},
-    poll,
 };
 use tokio::time::{Instant, Sleep, sleep_until};
 
@@ -25,12 +24,13 @@ use super::{
     dispatcher::HandlerFuture,
     offload::OffloadPolicy,
     pauses::without_pauses,
+    response_memory::ResponseMemory,
     spare_threads::{Stage, ThreadPermit},
 };
 use crate::{
     Context, MethodKind,
     call::time_spent,
-    limits::{MemoryReservation, ResponseSizes, Share},
+    limits::{MemoryReservation, Share},
     proto::{SUPERSEDED, Status},
     service::Reply,
     slots::{SlotUse, StreamCall},
@@ -60,6 +60,7 @@ pub(crate) struct ReplyFuture {
     /// `None` unless the call is that of a resumable stream with a slot.
     stream: Option<Arc<StreamCall>>,
     login: Option<Box<CallLogin>>,
+    memory: ResponseMemory,
 }
 
 /// The permission for a poll that may take long.
@@ -94,6 +95,7 @@ impl ReplyFuture {
             pool_slot: None,
             stream: None,
             login: None,
+            memory: ResponseMemory::default(),
         }
     }
 
@@ -119,8 +121,12 @@ impl ReplyFuture {
         if let Poll::Ready(status) = self.poll_refusal(cx) {
             return Poll::Ready(self.refuse(status));
         }
-        if has_login && self.poll_ready(cx).is_ready() {
-            return self.poll_in_place(cx);
+        if has_login && self.poll_ready(cx).is_ready() && self.poll_memory(cx).is_ready() {
+            let polled = self.poll_in_place(cx);
+            if polled.is_pending() {
+                self.memory.on_pending(&self.route.response_size);
+            }
+            return polled;
         }
         self.or_deadline(Poll::Pending, cx)
     }
@@ -188,21 +194,37 @@ impl ReplyFuture {
         Poll::Pending
     }
 
-    /// Waits until the handler can start, and `memory` has room for the response that it will probably return.
-    pub(crate) async fn reserve_response(&mut self, memory: &mut MemoryReservation, sizes: &ResponseSizes) {
-        // The estimate includes the responses of the calls that computed before this one.
-        let can_start = poll_fn(|cx| match ready!(self.poll_login(cx)) {
-            Ok(()) => self.poll_ready(cx).map(|()| true),
-            Err(_) => Poll::Ready(false),
-        });
-        if !can_start.await {
-            return;
-        }
-        let mut reserved = pin!(memory.reserve(sizes.expected(self.route.id)));
-        if poll!(&mut reserved).is_pending() {
+    /// Waits until there is memory for the single response that the handler will probably return. This follows the
+    /// wait for a place, so that the estimate includes the responses of the calls that computed before this one.
+    fn poll_memory(&mut self, cx: &task::Context<'_>) -> Poll<()> {
+        let Some(share) = &self.share else { return Poll::Ready(()) };
+        let size = &self.route.response_size;
+        let polled = match self.route.kind {
+            MethodKind::Unary if self.started_at.is_none() => self.memory.poll_start(share, size, cx),
+            // The response of a worker arrives whether or not its director is polled.
+            _ if self.route.workers.is_some() => self.memory.poll_without_wait(size, cx),
+            MethodKind::Unary | MethodKind::ClientStreaming => self.memory.poll_continue(share, size, cx),
+            _ => Poll::Ready(()),
+        };
+        if polled.is_pending() {
             // The calls of other clients need not wait for this one.
             self.place = None;
-            reserved.await;
+        }
+        polled
+    }
+
+    /// Removes and returns the memory that was reserved for the reply.
+    pub(crate) fn take_memory(&mut self) -> Option<MemoryReservation> {
+        self.memory.take()
+    }
+
+    /// Lets the later calls of the method expect a response like this one.
+    fn record_response(&self, share: &Share, reply: &Reply) {
+        let Some(started_at) = self.started_at.filter(|_| self.route.kind == MethodKind::Unary) else { return };
+        // A call that was stopped says nothing about the size of responses.
+        if matches!(reply.status, Status::Ok | Status::Application(_)) {
+            share.record_response(&self.route.response_size, reply.message.as_slice().len());
+            ResponseMemory::on_response(&self.route.response_size, || started_at.elapsed() < PROMPT_RESPONSE);
         }
     }
 
@@ -337,6 +359,7 @@ impl Future for ReplyFuture {
         self.pool_slot = None;
         if let Some(share) = &self.share {
             count_late_refusal(share, &reply);
+            self.record_response(share, &reply);
         }
         Poll::Ready(reply.ending(&self.context))
     }
@@ -364,6 +387,9 @@ impl MethodRoute {
         Reply::status(Status::Internal, "the handler panicked")
     }
 }
+
+/// The time within which a handler must respond, so that the memory of the next responses is reserved in advance.
+const PROMPT_RESPONSE: Duration = Duration::from_millis(500);
 
 #[cfg(test)]
 mod tests {

@@ -21,6 +21,7 @@ use crate::{
     ErrorKind, Executed, Method, MethodKind, RpcError, Service, ServiceDescriptor, Streaming,
     call::MethodMap,
     interceptors::Interceptor,
+    limits::ResponseSize,
     login::PERMIT_REFLECTION,
     proto::{Outlooks, POOLED_METHODS_MAX, POOLS_MAX},
     reflection::internal::Schema,
@@ -70,6 +71,7 @@ pub(crate) struct MethodRoute {
     pub(super) cores: OnceLock<Arc<Cores>>,
     /// The slots of which each call needs one. Empty if the calls are not limited.
     pub(crate) pool: OnceLock<Arc<Pool>>,
+    pub(crate) response_size: Arc<ResponseSize>,
     /// The number of calls that were refused before the interceptors saw them.
     pub(crate) refused: AtomicU64,
 }
@@ -98,6 +100,7 @@ impl MethodRoute {
             allowed_peers: method.allowed_peers(),
             raw,
             workers: None,
+            response_size: Arc::default(),
             refused: AtomicU64::new(0),
             offload: OffloadPolicy::default(),
             unspawned: Backlog::default(),

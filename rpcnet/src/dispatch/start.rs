@@ -15,6 +15,7 @@ use crate::{
     call::{ReusableContext, ticket::ticket_in},
     codec::{Body, copy_if_small},
     config::InlineHandlers,
+    limits::Share,
     proto::LANE_MESSAGE_BYTES_MAX,
     service::{EncodedCall, Reply},
     slots::{SlotUse, StreamCall},
@@ -149,7 +150,8 @@ impl Gate {
             InlineHandlers::Always => true,
         };
         // A call must have its slot, and the memory for a large response, before its handler starts.
-        let has_to_wait = || route.pool.get().is_some() || self.response_sizes.exceed(route.id, LANE_MESSAGE_BYTES_MAX);
+        let is_large = |share: &Arc<Share>| share.expected_response(&route.response_size) > LANE_MESSAGE_BYTES_MAX;
+        let has_to_wait = || route.pool.get().is_some() || self.share().is_some_and(is_large);
         // Tokio never starts a task whose cooperative budget is used up.
         is_wanted && !has_to_wait() && has_budget_remaining()
     }

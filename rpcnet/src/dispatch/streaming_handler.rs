@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use super::{AdmittedCall, Gate, Starter};
 use crate::{
     Context,
-    call::{ByteBudget, CallStreams, CountedMessages, MessageQueue, StreamingHandler},
+    call::{CallStreams, CountedMessages, MessageQueue, Recipient, StreamingHandler},
     codec::Body,
     limits::StreamBudget,
     service::{EncodedCall, Reply, response_frames},
@@ -20,12 +20,14 @@ impl Gate {
         &self,
         admitted: AdmittedCall<'_>,
         message: Body,
+        recipient: Recipient,
         kept: impl Send + 'static,
         register: impl FnOnce(&Context),
     ) -> StreamingHandler {
-        let budget = self.share().map(|share| Box::new(StreamBudget::new(share)) as Box<dyn ByteBudget>);
+        let item_size = &admitted.route.response_size;
+        let budget = self.share().map(|share| Box::new(StreamBudget::new(share, Arc::clone(item_size))) as _);
         let requests = Arc::new(MessageQueue::new(QUEUE_BYTES_MAX));
-        let responses = Arc::new(MessageQueue::with_budget(QUEUE_BYTES_MAX, budget));
+        let responses = Arc::new(MessageQueue::of_responses(QUEUE_BYTES_MAX, recipient, budget));
         let streams = CallStreams {
             requests: Arc::clone(&requests),
             responses: Arc::clone(&responses),
@@ -37,11 +39,13 @@ impl Gate {
         let context = call.context().clone();
         register(&context);
         let mut end = FinalResponse { responses: Arc::clone(&responses), context: context.clone(), reply: None };
-        self.start(call, move |reply| {
+        self.start(call, move |reply, memory| {
             // `kept` is dropped before the final response is sent, because the caller may call again at once.
             drop(kept);
             end.reply = Some(reply);
             drop(end);
+            // The response counts in its queue by now.
+            drop(memory);
         });
         StreamingHandler::new(requests, responses, context)
     }
@@ -58,12 +62,8 @@ impl Drop for FinalResponse {
     fn drop(&mut self) {
         let reply = self.reply.take().unwrap_or_else(|| Reply::dropped_in(&self.context));
         let reply = reply.bounded(self.context.response_bytes_max());
-        let status = reply.status;
         let bytes = reply.message.as_slice().len();
         self.responses.push_frames(response_frames(0, reply), bytes);
-        if self.responses.has_overflowed() {
-            self.responses.push_last(response_frames(0, Reply::discarded(status)));
-        }
         self.responses.end(Ok(()));
     }
 }

@@ -1,12 +1,17 @@
 //! Gives handlers tasks of their own on the application runtime.
 
-use std::{future::poll_fn, sync::Arc};
+use std::{
+    future::poll_fn,
+    pin::Pin,
+    sync::Arc,
+    task::{self, Poll},
+};
 
 use futures::{FutureExt, future::lazy};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::{Gate, ReplyFuture};
-use crate::{Context, service::Reply, sys::drop_after_ready_tasks};
+use crate::{Context, limits::MemoryReservation, service::Reply, sys::drop_after_ready_tasks};
 
 impl Gate {
     /// Spawns the future that `run` makes of a call.
@@ -52,22 +57,38 @@ impl Gate {
         });
     }
 
-    /// Runs a call as a task, and passes its reply to `then`.
-    pub(super) fn start(&self, call: ReplyFuture, then: impl FnOnce(Reply) + Send + 'static) {
-        self.spawn(call, |call| call.map(then));
+    /// Runs a call as a task, and passes its reply to `then`, with the memory that was reserved for it.
+    pub(super) fn start(
+        &self,
+        call: ReplyFuture,
+        then: impl FnOnce(Reply, Option<MemoryReservation>) + Send + 'static,
+    ) {
+        let ended = |call| WithMemory(call).map(|(reply, memory)| then(reply, memory));
+        self.spawn(call, ended);
     }
 
     /// Runs the handler of an admitted unary call as a task, and passes its reply through `then`.
     pub(crate) fn start_unary<R: Send + 'static>(
         &self,
         call: ReplyFuture,
-        then: impl FnOnce(Reply) -> R + Send + 'static,
+        then: impl FnOnce(Reply, Option<MemoryReservation>) -> R + Send + 'static,
     ) -> HandlerTask<R> {
         let (sender, reply) = oneshot::channel();
         let context = call.context().clone();
         // The receiver is gone if the call was abandoned.
-        self.start(call, move |reply| drop(sender.send(then(reply))));
+        self.start(call, move |reply, memory| drop(sender.send(then(reply, memory))));
         HandlerTask { reply, context }
+    }
+}
+
+/// Returns the reply of a call together with its memory.
+struct WithMemory(ReplyFuture);
+
+impl Future for WithMemory {
+    type Output = (Reply, Option<MemoryReservation>);
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
+        self.0.poll_unpin(cx).map(|reply| (reply, self.0.take_memory()))
     }
 }
 

@@ -51,7 +51,7 @@ fn admit(gate: &Gate, arrival: Arrival) -> Result<AdmittedCall<'_>, Reply> {
 fn start(gate: &Gate) -> HandlerTask<Reply> {
     let admitted = admit(gate, Arrival::Unary).expect("admitted");
     let call = Starter::new(gate, Instant::now()).queue_unary(admitted, Body::default());
-    gate.start_unary(call, |reply| reply)
+    gate.start_unary(call, |reply, _| reply)
 }
 
 async fn position(mut call: HandlerTask<Reply>) -> usize {

@@ -421,6 +421,11 @@ impl RpcError {
         self.kind() == ErrorKind::Connection && self.details() == crate::proto::SUPERSEDED
     }
 
+    /// Returns whether the server has refused a unary call that it would let wait for memory.
+    pub(crate) fn is_budget_full(&self) -> bool {
+        self.kind() == ErrorKind::Overloaded && self.details() == crate::proto::BUDGET_FULL && !self.is_by_interceptor()
+    }
+
     #[doc(hidden)]
     #[must_use]
     pub fn with_executed(mut self, executed: Executed) -> Self {
@@ -492,6 +497,12 @@ impl RpcError {
                 Kind::UnknownMethod,
                 "the server has no such method: check that it provides this version of the service",
             ),
+            Status::Overloaded if detail.is_empty() => (
+                Kind::Overloaded,
+                "the server is at its limit of calls or memory: retry later, or use another server (see its \
+                 `with_max_concurrent_calls` and `with_max_unary_calls_per_connection`)",
+            ),
+            // The description names the limit.
             Status::Overloaded => {
                 (Kind::Overloaded, "the server is at its limit of calls or memory: retry later, or use another server")
             }
@@ -540,7 +551,12 @@ impl RpcError {
             true => Self::new(kind, executed, message),
             false => Self::new(kind, executed, format!("{message} ({description})")),
         };
-        if kind == Kind::DeadlineExceeded || (status == Status::Stopped && detail == crate::proto::SUPERSEDED) {
+        let is_data = match status {
+            Status::Stopped => detail == crate::proto::SUPERSEDED,
+            Status::Overloaded => detail == crate::proto::BUDGET_FULL,
+            _ => kind == Kind::DeadlineExceeded,
+        };
+        if is_data {
             error.inner.body = detail;
         }
         if let Status::RefusedLate(byte) = status {

@@ -12,7 +12,7 @@ use crate::{
     CallError, CallResult, CapturedMetadata, Channel, Context, EncodedCall, ErrorKind, Executed, Metadata,
     MethodResult, Reply, Requests, RpcError, Streaming, StreamingCallResult,
     call::{
-        CallStreams,
+        CallStreams, MessageQueue,
         owner::OWNER,
         signature::{ArgumentsOf, EncodeItem, OutputOf, RequestTypes, Signature, WireOutcome},
     },
@@ -120,12 +120,14 @@ struct Relay {
     response_metadata: CapturedMetadata,
     /// The error of the caller's stream of requests. `None` if the call has no such stream.
     request_error: Option<Arc<OnceLock<RpcError>>>,
+    requests: Option<Arc<MessageQueue>>,
 }
 
 impl Relay {
     fn new(call: &EncodedCall, channel: &impl Channel) -> Self {
         let limits = channel.properties().response_limits();
-        Self { encoding: call.encoding, limits, response_metadata: CapturedMetadata::new(), request_error: None }
+        let response_metadata = CapturedMetadata::new();
+        Self { encoding: call.encoding, limits, response_metadata, request_error: None, requests: None }
     }
 
     /// Returns a caller with the user, the priority and the deadline of the current call, even if the channel's or the
@@ -135,7 +137,7 @@ impl Relay {
         let time_left = context.as_ref().and_then(Context::time_left);
         let timeout = time_left.map(|left| left - DEADLINE_MARGIN_MAX.min(left / DEADLINE_MARGIN_DIVISOR));
         let user = context.as_ref().and_then(|context| context.login()?.id.clone());
-        let caller = Caller::forwarding(channel, timeout, self.response_metadata.clone(), user);
+        let caller = Caller::forwarding(channel, timeout, self.response_metadata.clone(), user, self.requests.clone());
         // The call may also wait behind the channel: in a further director, or at the worker.
         match context.and_then(|context| context.metadata().priority_entry()) {
             Some(priority) => caller.with_metadata(priority),
@@ -146,6 +148,7 @@ impl Relay {
     /// Returns the caller's requests. If they fail, the worker's call is cancelled.
     fn requests<T: Payload + 'static>(&mut self, streams: &CallStreams) -> impl Requests<T> + use<T> {
         let request_error = Arc::clone(self.request_error.insert(Arc::default()));
+        self.requests = Some(Arc::clone(&streams.requests));
         let requests = Streaming::<T>::new(streams, codec::item_decoder(self.encoding));
         fallible_requests(requests.inspect_err(move |error| {
             request_error.get_or_init(|| error.clone());

@@ -16,7 +16,11 @@ use parking_lot::Mutex;
 use tokio::{sync::Semaphore, time::Instant};
 
 use super::{
-    Purpose, RateLimiter, Refusal, ServerLimits, eviction::Shares, fair_share::LimitUsage, refusals::RefusalCounts,
+    RateLimiter, Refusal, ServerLimits,
+    eviction::Clients,
+    fair_share::{LimitUsage, Purpose},
+    memory::Memory,
+    refusals::RefusalCounts,
 };
 use crate::{
     lifecycle::Lifecycle,
@@ -28,22 +32,14 @@ use crate::{
 /// A quantity that is counted for the server, for each peer and for each connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Resource {
-    /// The bytes of requests, and of responses until the client has acknowledged them.
-    Memory,
     /// The calls that did not complete at their first poll.
     Calls,
     /// The part of `Calls` that are streaming calls.
     StreamingCalls,
-    /// The part of `Memory` that is for responses of streaming calls.
-    Streamed,
-    /// The part of `Memory` that the queue of a handler's client limits instead of the server.
-    Credited,
-    /// The part of `Memory` that is set aside for large requests on their way to such a queue, or in it.
-    Forwarded,
-    /// The bytes of the requests on lanes whose handlers have not started.
-    Queued,
-    /// The bytes of the stream items that wait for memory.
-    Delayed,
+    /// The streams that the peer has opened, and the session has not accepted yet. Only QUIC counts them.
+    UnacceptedStreams,
+    /// The bytes that connections may send before they have credit.
+    Allowance,
     /// The connections on which the carrier keeps trying to send without success.
     Spinning,
     /// The handshakes of TLS and HTTP on TCP connections.
@@ -62,18 +58,6 @@ impl Counters {
     pub(super) fn get(&self, resource: Resource) -> usize {
         self[resource].load(Ordering::SeqCst)
     }
-
-    /// Returns the memory that does not count towards the limit. A request in a queue can be in both counters.
-    #[inline]
-    pub(super) fn credit(&self) -> usize {
-        self.get(Resource::Credited).max(self.get(Resource::Forwarded))
-    }
-
-    /// Returns the amount that counts towards the limit.
-    pub(super) fn charged(&self, resource: Resource) -> usize {
-        let credit = if resource == Resource::Memory { self.credit() } else { 0 };
-        self.get(resource).saturating_sub(credit)
-    }
 }
 
 impl Index<Resource> for Counters {
@@ -91,7 +75,8 @@ pub(crate) struct Accounts {
     pub(crate) life: Arc<Lifecycle>,
     pub(crate) refusals: RefusalCounts,
     pub(crate) log_limit: LogLimit,
-    pub(crate) shares: Shares,
+    pub(crate) memory: Arc<Memory>,
+    pub(crate) clients: Clients,
     pub(super) used: Counters,
     peers: Mutex<RepeatableMap<PeerKey, Arc<Account>>>,
     /// The number of threads that run handlers.
@@ -116,8 +101,8 @@ pub(super) struct Account {
 
 #[derive(Debug)]
 struct Conduct {
-    /// The connections that ended shortly after they had used up their memory. A peer could otherwise reconnect and
-    /// send the same data again and again, at the full speed of the network.
+    /// The connections that were closed for using too much, or ended shortly after they had reached a maximum of memory
+    /// that the user has set. A peer could otherwise reconnect and send the same data again and again.
     incidents: RateLimiter,
     last_incident: Option<Instant>,
     /// The panics of each method, keyed by its id. Printing a backtrace takes up to a millisecond and writes kilobytes,
@@ -128,16 +113,24 @@ struct Conduct {
 /// A guard that counts a connection, or its handshake.
 pub(crate) struct CountedConnection(Arc<Accounts>, pub(super) Arc<Account>, Resource);
 
+/// A guard that counts the streams which the carrier of a connection has created before the session accepts them.
+#[derive(Debug)]
+pub(crate) struct UnacceptedStreams {
+    account: Arc<Account>,
+    count: usize,
+}
+
 impl Accounts {
     /// Creates the accounts of a server whose handlers run on `threads` threads.
     pub(crate) fn new(limits: ServerLimits, threads: usize) -> Self {
-        let (refusals, shares, used, peers) = Default::default();
+        let (refusals, clients, used, peers) = Default::default();
         Self {
+            memory: Arc::new(Memory::new(limits.memory(), limits.stall_timeout(), limits.progress_bytes_min())),
             limits,
             life: Arc::new(Lifecycle::new()),
             refusals,
             log_limit: LogLimit::new(),
-            shares,
+            clients,
             used,
             peers,
             threads,
@@ -162,6 +155,11 @@ impl Accounts {
     /// connection was closed: it waits for three probe timeouts, and the client can make each of them last 16 s.
     pub(crate) fn count_connection(self: &Arc<Self>, key: PeerKey) -> CountedConnection {
         self.count(self.open(key), Resource::Connections)
+    }
+
+    /// Starts counting the unaccepted streams of a connection.
+    pub(crate) fn count_streams(&self, key: PeerKey) -> UnacceptedStreams {
+        UnacceptedStreams { account: self.open(key), count: 0 }
     }
 
     /// Counts a handshake, if the peer has fewer of them than there are free slots.
@@ -258,7 +256,7 @@ impl Account {
         }
     }
 
-    /// Records that a connection has ended shortly after it had used up its memory.
+    /// Records that a connection has ended shortly after it had used too much.
     pub(super) fn record_incident(&self) {
         let mut conduct = self.conduct.lock();
         // Connections that end together count once, because they may belong to a program that has exited.
@@ -297,6 +295,26 @@ impl Account {
     }
 }
 
+impl UnacceptedStreams {
+    pub(crate) fn set(&mut self, count: usize) {
+        // If the number has decreased, the difference wraps around, so that adding it subtracts.
+        let more = count.wrapping_sub(std::mem::replace(&mut self.count, count));
+        self.account.used[Resource::UnacceptedStreams].fetch_add(more, Ordering::Relaxed);
+    }
+
+    /// Returns whether the connections of the address have too many such streams together.
+    #[inline]
+    pub(crate) fn are_too_many(&self) -> bool {
+        self.account.used.get(Resource::UnacceptedStreams) > UNACCEPTED_STREAMS_MAX
+    }
+}
+
+impl Drop for UnacceptedStreams {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}
+
 impl Drop for CountedConnection {
     fn drop(&mut self) {
         for used in [&self.0.used, &self.1.used] {
@@ -308,6 +326,10 @@ impl Drop for CountedConnection {
 /// The number of connections that a peer may have even if it exceeds its fair share, as long as the server is not full.
 const CONNECTIONS_GUARANTEED: usize = 64;
 
+/// The number of unaccepted streams that the connections of a peer may have together. Sessions accept the streams of
+/// calls at once, so only a flood or streams without requests reach it. Each takes up to 5 KB.
+const UNACCEPTED_STREAMS_MAX: usize = 32_768;
+
 /// The number of a peer's handlers that may wait for each thread of the runtime. The runtime runs tasks in the order of
 /// their arrival, so the handlers of other peers wait for this many polls. With fewer, threads would become idle before
 /// they get the next handlers.
@@ -316,8 +338,8 @@ pub(crate) const STARTS_PER_THREAD: usize = 16;
 /// How long a peer is blocked.
 const BLOCKED_FOR: Duration = Duration::from_secs(30);
 
-/// A connection that ends within this time after a shortage of memory is an incident.
-pub(super) const SHORTAGE_COUNTS_FOR: Duration = Duration::from_secs(10);
+/// A connection that ends within this time after it has used too much is an incident.
+pub(super) const EXCESS_COUNTS_FOR: Duration = Duration::from_secs(10);
 
 /// The number of incidents that a peer may have without being blocked. Honest clients may also reconnect when the
 /// server had no memory for a request.

@@ -39,6 +39,11 @@ impl LimitUsage {
         }
     }
 
+    /// Returns whether an address that uses `peer` may take more, while `free` remains.
+    pub(super) fn address_may_grow(peer: usize, free: usize) -> bool {
+        peer < free.saturating_mul(SHARES_PER_PEER)
+    }
+
     /// Returns whether the usage is within the limit and the client's fair share.
     ///
     /// A connection may use up to `guaranteed` in any case, as long as that much is free.

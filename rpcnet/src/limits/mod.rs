@@ -1,40 +1,41 @@
 //! Divides a server's memory, calls and connections among its peers. This module does no IO.
 //!
 //! Every byte, call and connection is counted three times: for the server ([`Accounts`]), for the peer that has caused
-//! it (its account, found by a [`PeerKey`]), and for the connection ([`Share`]). [`fair_share`] decides whether the
-//! three numbers permit more, and [`eviction`] makes room if they do not. The [`Scheduler`] divides the time of an
-//! endpoint.
+//! it (its account, found by a [`PeerKey`](crate::target::PeerKey)), and for the connection ([`Share`]). [`fair_share`]
+//! decides whether the three numbers permit more. All bytes are in the ledger of [`memory`], and a
+//! [`MemoryReservation`] holds some of them. The [`Scheduler`] divides the time of an endpoint.
 
 mod account;
+mod call_charge;
+mod client_memory;
 mod eviction;
 mod fair_share;
-mod forwarded;
 mod memory;
 mod packet_budget;
 mod progress;
 mod rate_limit;
 mod refusals;
+mod reservation;
 mod response_size;
 mod scheduler;
 mod settings;
 mod share;
 mod stream_budget;
-mod streams;
 #[cfg(feature = "tcp")]
 mod turns;
 mod unread;
 
-pub(crate) use account::{Accounts, CountedConnection, Resource, STARTS_PER_THREAD};
-pub(crate) use fair_share::Purpose;
-pub(crate) use forwarded::ForwardedRequest;
-pub(crate) use memory::{CallCharge, MemoryReservation, SMALL_MESSAGE_BYTES, STREAM_BYTES, out_of_memory};
+pub(crate) use account::{Accounts, CountedConnection, Resource, STARTS_PER_THREAD, UnacceptedStreams};
+pub(crate) use call_charge::CallCharge;
+pub(crate) use eviction::{Client, Scarce};
+pub(crate) use memory::{Rank, Until, Use, WhenFull};
 pub(crate) use packet_budget::{PacketBudget, PacketMemory};
 pub(crate) use progress::STALL_CHECKS;
 pub use rate_limit::RateLimiter;
 pub(crate) use refusals::Refusal;
-pub(crate) use response_size::ResponseSizes;
+pub(crate) use reservation::{MemoryReservation, SMALL_MESSAGE_BYTES, STREAM_BYTES, out_of_memory};
+pub(crate) use response_size::ResponseSize;
 pub(crate) use scheduler::{BURST_TIME_MAX, Scheduler};
 pub(crate) use settings::ServerLimits;
 pub(crate) use share::{Charge, Share};
 pub(crate) use stream_budget::StreamBudget;
-pub(crate) use streams::streams_of_next;

@@ -1,32 +1,24 @@
-//! Tracks the bytes that a connection waits for, to find clients that have stalled.
+//! Tracks the bytes that a connection waits for: for its drain, and for a stall timeout that the user has set.
 
 use std::{
     future::Future,
     sync::atomic::{AtomicUsize, Ordering},
-    time::Duration,
 };
 
-use tokio::{
-    sync::{Mutex, Notify},
-    time::timeout,
-};
-
-use crate::{lifecycle::CountGuard, sys::RECHECK_INTERVAL};
+use crate::lifecycle::CountGuard;
 
 /// The progress of a client in sending its requests and acknowledging its responses.
 #[derive(Debug, Default)]
 pub(crate) struct ClientProgress {
     /// The number of bytes that the client still has to send or to acknowledge.
     pub(super) waiting: AtomicUsize,
+    /// The part of `waiting` that is for the responses of streaming calls.
+    pub(super) streamed: AtomicUsize,
     /// The number of bytes that the client has sent or acknowledged so far. Wraps around.
     progress: AtomicUsize,
     /// The number of streams whose handlers do not read. Their data may fill the flow-control window, so that the
     /// client cannot send on other streams.
     blocked_on_handler: AtomicUsize,
-    /// Notified when memory is released.
-    pub(super) released: Notify,
-    /// Held by the response that is next in line for memory.
-    next: Mutex<()>,
 }
 
 impl ClientProgress {
@@ -40,22 +32,9 @@ impl ClientProgress {
         self.progress.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// Waits until `reserve` returns `true`.
-    ///
-    /// # Cancel safety
-    ///
-    /// Cancel safe.
-    pub(super) async fn wait_for_room(&self, mut reserve: impl FnMut() -> bool) {
-        while !reserve() {
-            // Only one response at a time checks often for memory, since thousands may be waiting. The others check
-            // once a second, in case they need less than that one.
-            let Ok(_next) = timeout(Duration::from_secs(1), self.next.lock()).await else { continue };
-            while !reserve() {
-                // The share also grows when other connections release memory, which sends no notification.
-                let _ = timeout(RECHECK_INTERVAL, self.released.notified()).await;
-            }
-            return;
-        }
+    /// Returns the number of bytes of streaming calls that the client still has to acknowledge.
+    pub(crate) fn streamed(&self) -> usize {
+        self.streamed.load(Ordering::Relaxed)
     }
 
     /// Returns whether a stream waits for its handler to read requests.
@@ -160,24 +139,6 @@ mod tests {
     /// Returns the number of checks after which the client counts as stalled.
     fn checks_until_stalled(memory: &ClientProgress, since: &mut Option<LastProgress>) -> Option<u32> {
         (1..=2 * STALL_CHECKS).find(|_| memory.is_stalled(since, 0, 0, 50))
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn only_one_of_many_waiting_responses_checks_for_memory() {
-        let memory = ClientProgress::default();
-        let checks = AtomicUsize::new(0);
-        let free = AtomicUsize::new(0);
-        let reserve = || {
-            checks.fetch_add(1, Ordering::Relaxed);
-            free.load(Ordering::Relaxed) > 0
-        };
-        let waiting = futures::future::join_all((0..1000).map(|_| memory.wait_for_room(reserve)));
-        let release = async {
-            tokio::time::sleep(5 * RECHECK_INTERVAL).await;
-            free.store(1, Ordering::Relaxed);
-        };
-        tokio::join!(waiting, release);
-        assert!(checks.into_inner() <= 2 * 1000 + 12);
     }
 
     #[test]

@@ -1,59 +1,53 @@
 //! Predicts the sizes of responses.
 //!
-//! A call whose response is expected to be large starts only when there is memory for it. Otherwise, the handlers of
-//! many concurrent calls would all run, and the responses that exceed the client's share would be discarded.
+//! A handler whose response is expected to be large runs only when there is memory for it. Otherwise, the handlers of
+//! many concurrent calls would all run, and their responses would exceed any budget.
 
-use std::{
-    collections::BTreeMap,
-    sync::atomic::{AtomicUsize, Ordering},
-};
-
-use parking_lot::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use super::SMALL_MESSAGE_BYTES;
 
-/// The size of each method's largest recent response to one client, keyed by the method's id.
+/// The size of a method's largest recent response, or item of a stream.
 ///
-/// Each client has its own estimates. Otherwise, a client could request large responses, and the calls of other clients
-/// would then wait for as much memory.
+/// All clients share it, because each client of a broadcast gets only one response.
 #[derive(Debug, Default)]
-pub(crate) struct ResponseSizes {
-    /// The largest of `sizes`, with which most calls need no lock.
-    largest: AtomicUsize,
-    sizes: Mutex<BTreeMap<u64, usize>>,
+pub(crate) struct ResponseSize {
+    bytes: AtomicUsize,
+    is_late: AtomicBool,
 }
 
-impl ResponseSizes {
-    /// Returns the expected size of a method's next response in bytes, or 0 if it is small.
+impl ResponseSize {
+    /// Returns the expected size of the next response in bytes, or 0 if it is small.
     #[inline]
-    pub(crate) fn expected(&self, method_id: u64) -> usize {
-        if self.largest() > 0 { self.sizes.lock().get(&method_id).copied().unwrap_or(0) } else { 0 }
-    }
-
-    /// Returns whether a method's next response is expected to have more than `bytes` bytes.
-    #[inline]
-    pub(crate) fn exceed(&self, method_id: u64, bytes: usize) -> bool {
-        self.largest() > bytes && self.expected(method_id) > bytes
-    }
-
-    fn largest(&self) -> usize {
-        self.largest.load(Ordering::Relaxed)
+    pub(crate) fn expected(&self) -> usize {
+        self.bytes.load(Ordering::Relaxed)
     }
 
     /// Records the size of a response.
-    pub(crate) fn record(&self, method_id: u64, bytes: usize) {
-        if bytes > SMALL_MESSAGE_BYTES || self.largest() > 0 {
-            let mut sizes = self.sizes.lock();
-            match next(sizes.get(&method_id).copied().unwrap_or(0), bytes) {
-                0 => sizes.remove(&method_id),
-                next => sizes.insert(method_id, next),
-            };
-            self.largest.store(sizes.values().copied().max().unwrap_or(0), Ordering::Relaxed);
+    #[inline]
+    pub(crate) fn record(&self, bytes: usize) {
+        let before = self.expected();
+        let next = next(before, bytes);
+        // All threads read the estimate, so small changes are not written.
+        if next > before || next < before - before / 8 {
+            self.bytes.store(next, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns whether the method's handlers wait long before they respond, as long polls do.
+    pub(crate) fn is_late(&self) -> bool {
+        self.is_late.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_late(&self, is_late: bool) {
+        if is_late != self.is_late() {
+            self.is_late.store(is_late, Ordering::Relaxed);
         }
     }
 }
 
 /// Returns the new expected size after a response of `bytes` bytes.
+#[inline]
 fn next(before: usize, bytes: usize) -> usize {
     // The estimate decays over one or two dozen small responses.
     let next = bytes.max(before - before / 4);
@@ -66,12 +60,13 @@ mod tests {
 
     #[test]
     fn expected_size_decays_after_a_large_response() {
-        assert_eq!(next(0, 100), 0);
-        let mut size = next(next(0, 1_000_000), 100);
-        assert!(size > 700_000);
-        for _ in 0..30 {
-            size = next(size, 100);
-        }
-        assert_eq!(size, 0);
+        let size = ResponseSize::default();
+        size.record(100);
+        assert_eq!(size.expected(), 0);
+        size.record(1_000_000);
+        size.record(100);
+        assert!(size.expected() > 700_000);
+        (0..30).for_each(|_| size.record(100));
+        assert_eq!(size.expected(), 0);
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::memory::{MemoryLimits, WhenFull};
 use crate::{
     codec::{DEPTH_DEFAULT, ResponseLimits},
     proto::MESSAGE_BYTES_DEFAULT,
@@ -22,7 +23,10 @@ pub(crate) struct ServerLimits {
     /// The maximum number of buffered bytes for all connections together. `None` selects the default, which depends on
     /// the maximum message size.
     pub(crate) buffer_bytes_max: Option<usize>,
-    pub(crate) stall_timeout: Duration,
+    /// The memory beyond which senders wait. `None` selects the default, which depends on the maximum message size.
+    pub(crate) memory_budget: Option<usize>,
+    /// `None` selects the default, with which clients may stall while nobody needs their memory.
+    pub(crate) stall_timeout: Option<Duration>,
     /// The maximum duration of a unary call.
     pub(crate) timeout_max: Duration,
 }
@@ -42,8 +46,42 @@ impl ServerLimits {
         ResponseLimits { message_bytes_max: self.message_bytes_max, depth_max: self.depth_max }
     }
 
-    pub(crate) fn has_default_memory(&self) -> bool {
-        self.buffer_bytes_max.is_none() && self.buffer_bytes_per_connection_max.is_none()
+    #[inline]
+    pub(crate) fn when_full(&self) -> WhenFull {
+        match (self.buffer_bytes_max, self.buffer_bytes_per_connection_max) {
+            (None, None) => WhenFull::Wait,
+            _ => WhenFull::Refuse,
+        }
+    }
+
+    /// Names the settings that limit the memory, for errors and logs.
+    pub(crate) fn memory_settings(&self) -> &'static str {
+        match self.when_full() {
+            WhenFull::Wait => "`with_memory_budget`",
+            WhenFull::Refuse => "`with_max_memory_for_messages` and `with_max_memory_per_connection`",
+        }
+    }
+
+    pub(super) fn memory(&self) -> MemoryLimits {
+        MemoryLimits {
+            budget: self.buffer_bytes_max(),
+            connection_max: self.buffer_bytes_per_connection_max(),
+            message_max: self.message_bytes_max,
+            when_full: self.when_full(),
+        }
+    }
+
+    pub(super) fn has_default_max_calls(&self) -> bool {
+        self.max_calls == CALLS
+    }
+
+    pub(crate) fn stall_timeout(&self) -> Duration {
+        self.stall_timeout.unwrap_or(STALL_TIMEOUT)
+    }
+
+    /// Returns the number of bytes that a client must transfer within the stall timeout.
+    pub(crate) fn progress_bytes_min(&self) -> usize {
+        (STALL_BYTES_PER_SECOND * self.stall_timeout().as_secs() as usize).max(1)
     }
 
     pub(crate) fn buffer_bytes_per_connection_max(&self) -> usize {
@@ -54,7 +92,7 @@ impl ServerLimits {
     pub(crate) fn buffer_bytes_max(&self) -> usize {
         let per_connection = self.buffer_bytes_per_connection_max.unwrap_or_default();
         let default = BUFFER_BYTES.max(MESSAGES * self.message_bytes_max).max(2 * per_connection);
-        self.buffer_bytes_max.unwrap_or(default)
+        self.buffer_bytes_max.or(self.memory_budget).unwrap_or(default)
     }
 }
 
@@ -64,12 +102,13 @@ impl Default for ServerLimits {
             message_bytes_max: MESSAGE_BYTES_DEFAULT,
             depth_max: DEPTH_DEFAULT,
             calls_per_connection_max: 4096,
-            max_calls: 65_536,
+            max_calls: CALLS,
             max_connections: 10_000,
             handshakes_in_flight_max: 1024,
             buffer_bytes_per_connection_max: None,
             buffer_bytes_max: None,
-            stall_timeout: Duration::from_secs(30),
+            memory_budget: None,
+            stall_timeout: None,
             timeout_max: Duration::from_secs(3600),
         }
     }
@@ -81,3 +120,11 @@ const BUFFER_BYTES: usize = 128 * 1024 * 1024;
 
 /// The default limit of buffered bytes has room for at least this many messages of the maximum size.
 const MESSAGES: usize = 16;
+
+const CALLS: usize = 65_536;
+
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The minimum rate in bytes per second at which a client must send requests and acknowledge responses. A slower client
+/// counts as stalled.
+const STALL_BYTES_PER_SECOND: usize = 1024;

@@ -3,7 +3,7 @@
 use std::{
     fmt,
     sync::{
-        Arc, OnceLock,
+        Arc, OnceLock, Weak,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -15,18 +15,15 @@ use tokio::{
 };
 
 use super::{
-    Accounts, Purpose, Refusal, Resource, SMALL_MESSAGE_BYTES, ServerLimits,
-    account::{Account, Counters, SHORTAGE_COUNTS_FOR, STARTS_PER_THREAD},
-    fair_share::LimitUsage,
+    Accounts, Refusal, Resource, ResponseSize, SMALL_MESSAGE_BYTES, ServerLimits,
+    account::{Account, Counters, EXCESS_COUNTS_FOR, STARTS_PER_THREAD},
+    eviction::{CALLS_GUARANTEED, Client, Scarce},
+    fair_share::{LimitUsage, Purpose},
+    memory::{ConnectionId, Standing, Until, Use, WhenFull},
     progress::ClientProgress,
     unread::Unread,
 };
-use crate::{
-    PeerIdentity,
-    proto::{CloseCode, Status},
-    sys::RECHECK_INTERVAL,
-    target::Link,
-};
+use crate::{PeerIdentity, proto::CloseCode, sys::RECHECK_INTERVAL, target::Link};
 
 /// The resources that a connection uses.
 pub(crate) struct Share {
@@ -38,12 +35,16 @@ pub(crate) struct Share {
     pub(crate) unread: Unread,
     /// Whether new calls are refused, because the connection is about to be closed.
     pub(crate) is_closing: AtomicBool,
-    pub(super) account: Arc<Account>,
-    pub(super) used: Counters,
+    pub(super) in_ledger: ConnectionId,
+    account: Arc<Account>,
+    used: Counters,
+    /// Whether the client has announced that it obeys credit, and repeats calls for which the budget was full.
+    obeys_credit: AtomicBool,
+    has_had_large_response: AtomicBool,
     /// When the connection was closed to make room for others.
-    pub(super) evicted_at: OnceLock<Instant>,
-    /// When there was last no memory for a request.
-    out_of_memory_at: Mutex<Option<Instant>>,
+    evicted_at: OnceLock<Instant>,
+    /// When the connection last used too much.
+    excess_at: Mutex<Option<Instant>>,
     /// Whether [`Share::wait_until`] was called, so that changes must be notified.
     is_observed: AtomicBool,
     changed: Notify,
@@ -52,23 +53,31 @@ pub(crate) struct Share {
 impl Share {
     /// Adds a connection to the account of its peer.
     pub(crate) fn new(accounts: &Arc<Accounts>, link: Arc<dyn Link>, identity: Option<PeerIdentity>) -> Arc<Self> {
-        let (progress, unread, is_closing, used, evicted_at, out_of_memory_at, is_observed, changed) =
-            Default::default();
-        let share = Arc::new(Self {
-            account: accounts.open(link.peer_key()),
-            accounts: Arc::clone(accounts),
-            link,
-            identity,
-            progress,
-            unread,
-            is_closing,
-            used,
-            evicted_at,
-            out_of_memory_at,
-            is_observed,
-            changed,
+        let key = link.peer_key();
+        let share = Arc::new_cyclic(|share: &Weak<Self>| {
+            let (in_ledger, unread) = accounts.memory.with(|ledger| {
+                let connection = ledger.open(key, Weak::clone(share) as _);
+                (connection, ledger.add(connection, Until::Transferred))
+            });
+            Self {
+                account: accounts.open(key),
+                accounts: Arc::clone(accounts),
+                link,
+                identity,
+                progress: ClientProgress::default(),
+                unread: Unread::new(unread),
+                is_closing: AtomicBool::new(false),
+                in_ledger,
+                used: Counters::default(),
+                obeys_credit: AtomicBool::new(false),
+                has_had_large_response: AtomicBool::new(false),
+                evicted_at: OnceLock::new(),
+                excess_at: Mutex::new(None),
+                is_observed: AtomicBool::new(false),
+                changed: Notify::new(),
+            }
         });
-        accounts.shares.add(&share);
+        accounts.clients.add(Arc::downgrade(&share) as _);
         share
     }
 
@@ -84,16 +93,18 @@ impl Share {
         LimitUsage { server, connection, peer }
     }
 
-    /// Returns the memory that counts towards the limits.
-    #[inline]
-    pub(super) fn memory(&self) -> LimitUsage {
-        self.without_credit(self.usage(Resource::Memory))
+    /// Reads the connection's position in the server's memory.
+    pub(super) fn standing<T>(&self, read: impl FnOnce(Standing<'_>) -> T) -> T {
+        self.accounts.memory.with(|ledger| read(ledger.standing(self.in_ledger)))
     }
 
-    #[inline]
-    pub(super) fn without_credit(&self, memory: LimitUsage) -> LimitUsage {
-        let [server, connection, peer] = self.counters().map(Counters::credit);
-        memory.without(LimitUsage { server, connection, peer })
+    pub(crate) fn set_obeys_credit(&self) {
+        self.obeys_credit.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether the client waits for memory, instead of being refused.
+    pub(crate) fn can_wait(&self) -> bool {
+        self.obeys_credit.load(Ordering::Relaxed) && self.limits().when_full() == WhenFull::Wait
     }
 
     /// Returns whether the connection has more than one call in flight, whose responses could share a packet.
@@ -177,113 +188,234 @@ impl Share {
     pub(crate) fn has_room_for_call(&self, is_streaming: bool) -> bool {
         let usage = self.usage(Resource::Calls).with(1);
         let unary_calls = usage.connection.saturating_sub(self.used.get(Resource::StreamingCalls));
-        let is_fair = |usage: LimitUsage| usage.is_fair(self.limits().max_calls, CALLS_GUARANTEED, Purpose::New);
+        let is_fair = usage.is_fair(self.limits().max_calls, CALLS_GUARANTEED, Purpose::New);
         // The carrier limits the number of streaming calls, because each needs a stream of its own.
         (is_streaming || unary_calls <= self.limits().calls_per_connection_max as usize)
-            && (is_fair(usage)
-                || usage.connection <= CALLS_GUARANTEED && self.make_room(usage, Resource::Calls, is_fair))
+            && (is_fair || usage.connection <= CALLS_GUARANTEED && self.finds_room_for_call(usage, is_streaming))
+    }
+
+    /// Looks for room for a client with few calls. At the default limit, open calls take precedence: a new stream is
+    /// refused, and a unary call gets a reserve beyond the limit before another client is evicted.
+    #[cold]
+    fn finds_room_for_call(&self, usage: LimitUsage, is_streaming: bool) -> bool {
+        let limits = self.limits();
+        let is_default = limits.has_default_max_calls();
+        let limit = limits.max_calls + if is_default { limits.max_calls / CALLS_RESERVE_PART } else { 0 };
+        let is_fair = |usage: LimitUsage| usage.is_fair(limit, CALLS_GUARANTEED, Purpose::New);
+        let make_room = || self.accounts.clients.make_room(self.account.key, usage, Scarce::Calls, is_fair);
+        !(is_default && is_streaming) && (is_fair(usage) || make_room())
     }
 
     /// Returns whether the connection's memory is within its share.
     pub(crate) fn has_room(&self) -> bool {
-        self.is_fair(self.memory(), Purpose::New)
+        self.accounts.memory.is_plentiful()
+            || self.standing(|standing| standing.is_within_share(standing.charged(), Purpose::New))
     }
 
-    /// Like [`has_room`](Self::has_room), but if other clients have exceeded the limit of the server, tries to make
-    /// room by disconnecting one of them.
+    /// Like [`has_room`](Self::has_room), but may make room by disconnecting another client.
     pub(crate) fn has_room_to_send(&self) -> bool {
-        let usage = self.memory();
-        match usage.server > self.limits().buffer_bytes_max() {
-            true => self.allows(usage, Purpose::New),
-            false => self.is_fair(usage, Purpose::New),
-        }
+        self.has_room()
+            || self.accounts.memory.held() > self.limits().buffer_bytes_max() && self.makes_room(0, Purpose::New)
     }
 
-    /// Returns whether there is memory for a request of `bytes` on a lane.
-    ///
-    /// Requests whose handlers have not started may use only half of the memory of the server, and of the client's
-    /// share. They wait until there is memory for their responses, so they would wait for each other if they used up
-    /// the memory.
+    /// Returns whether there is memory for a request of `bytes` that has arrived.
     #[inline]
-    pub(crate) fn has_room_on_lane(&self, bytes: usize) -> bool {
-        if bytes <= SMALL_MESSAGE_BYTES {
-            return true;
-        }
-        let usage = || {
-            let held = self.memory();
-            let queued = self.usage(Resource::Queued);
-            let server = held.server.max(2 * queued.server);
-            let connection = held.connection.max(2 * queued.connection);
-            LimitUsage { server, connection, ..held }.with(bytes)
-        };
-        self.is_within_share(usage(), Purpose::New) || {
-            // `allows` would subtract the released bytes even if the queued ones determine the result.
-            self.release_read();
-            self.allows(usage(), Purpose::New)
-        }
+    pub(crate) fn has_room_for_request(&self, bytes: usize) -> bool {
+        bytes <= SMALL_MESSAGE_BYTES || self.has_room_for(Use::of_request(bytes), bytes)
     }
 
-    /// Returns whether a request on a stream of its own may start. Half of the client's share is reserved for the
-    /// requests in progress and their responses.
-    pub(crate) fn has_room_for_stream(&self) -> bool {
+    /// Returns whether `bytes` could be reserved now.
+    pub(crate) fn has_room_for(&self, usage: Use, bytes: usize) -> bool {
+        let is_small = bytes <= self.limits().buffer_bytes_per_connection_max() / 8;
+        is_small && self.accounts.memory.is_plentiful()
+            || self.standing(|standing| standing.allows(usage, bytes))
+            || self.makes_room(bytes, Purpose::New)
+    }
+
+    /// Returns whether a stream may buffer data that its reader has not asked for.
+    pub(crate) fn has_room_ahead(&self) -> bool {
+        self.accounts.memory.is_plentiful() || self.standing(|standing| standing.allows(Use::Ahead, 0))
+    }
+
+    /// Returns whether the streams without a request, of all clients, take so little that more may be accepted.
+    pub(crate) fn has_room_for_unused_streams(&self) -> bool {
+        self.limits().when_full() == WhenFull::Refuse || self.standing(|standing| standing.is_within_floor(Use::Stream))
+    }
+
+    /// Returns whether a request on a stream of its own may start. Unless the client can wait, half of its share stays
+    /// free, so that the requests in progress are not refused when they have nearly arrived.
+    pub(crate) fn has_room_for_stream(&self, is_streaming: bool) -> bool {
+        let waits_later = is_streaming && self.limits().when_full() == WhenFull::Wait;
+        if self.can_wait() || waits_later || self.accounts.memory.is_plentiful() {
+            return true;
+        }
         self.release_read();
-        let usage = self.memory();
-        usage.connection <= self.limits().buffer_bytes_per_connection_max() / 2
-            && self.allows(LimitUsage { connection: 2 * usage.connection, ..usage }, Purpose::New)
+        let (own, has_room) = self.standing(|standing| {
+            let usage = standing.charged();
+            let doubled = LimitUsage { connection: 2 * usage.connection, ..usage };
+            let has_floor = self.limits().when_full() == WhenFull::Wait
+                && standing.held_for(Use::Request).connection == 0
+                && standing.allows(Use::SmallRequest, 0);
+            (usage.connection, has_floor || standing.is_within_share(doubled, Purpose::New))
+        });
+        has_room || own <= self.limits().message_bytes_max / 2 && self.makes_room(0, Purpose::New)
     }
 
-    /// Returns whether the given memory usage is within the client's share. If not, logs it.
-    fn is_fair(&self, usage: LimitUsage, purpose: Purpose) -> bool {
-        let is_fair = self.is_within_share(usage, purpose);
-        if !is_fair {
-            let reason = "client uses more than its fair share of the memory: it reads too slowly, or makes too many large calls";
-            self.log(reason, "");
+    /// Returns the size for which a handler needs memory before it runs, or 0.
+    ///
+    /// Under a maximum that the user has set, the calls of one client never wait because of the responses to another.
+    #[inline]
+    pub(crate) fn expected_response(&self, size: &ResponseSize) -> usize {
+        let expected = size.expected();
+        let applies =
+            || self.limits().when_full() == WhenFull::Wait || self.has_had_large_response.load(Ordering::Relaxed);
+        if expected > 0 && applies() { expected } else { 0 }
+    }
+
+    /// Records the size of a unary response.
+    #[inline]
+    pub(crate) fn record_response(&self, size: &ResponseSize, bytes: usize) {
+        // A larger response is refused, so later calls must not reserve memory for its full size.
+        size.record(bytes.min(self.limits().message_bytes_max));
+        if bytes > SMALL_MESSAGE_BYTES {
+            self.has_had_large_response.store(true, Ordering::Relaxed);
         }
-        is_fair
     }
 
-    pub(super) fn is_within_share(&self, usage: LimitUsage, purpose: Purpose) -> bool {
+    /// Tries to find `more` bytes within a maximum that the user has set, if necessary by disconnecting a much larger
+    /// client. New work does so only on a connection that uses less than one message of the maximum size.
+    #[cold]
+    pub(super) fn makes_room(&self, more: usize, purpose: Purpose) -> bool {
         let limits = self.limits();
-        usage.connection <= limits.buffer_bytes_per_connection_max()
-            && usage.is_fair(limits.buffer_bytes_max(), limits.message_bytes_max, purpose)
-    }
-
-    /// Returns whether the given memory usage is permitted. If not, tries to make room by disconnecting another client,
-    /// unless this is for new work of a connection that already uses more memory than one message of maximum size.
-    /// Connections that have reached their own limit do not disconnect others either.
-    pub(super) fn allows(&self, usage: LimitUsage, purpose: Purpose) -> bool {
-        if self.is_within_share(usage, purpose) {
+        if limits.when_full() == WhenFull::Wait {
+            return false;
+        }
+        self.release_read();
+        let usage = self.standing(|standing| standing.charged().with(more));
+        let is_fair = |usage| self.standing(|standing| standing.is_within_share(usage, purpose));
+        if is_fair(usage) {
             return true;
         }
-        let usage = usage.without(LimitUsage::default().with(self.release_read()));
+        self.log_shortage();
         let evicts_up_to = match purpose {
-            Purpose::New => self.limits().message_bytes_max,
-            Purpose::Existing => self.limits().buffer_bytes_per_connection_max(),
+            Purpose::New => limits.message_bytes_max,
+            Purpose::Existing => limits.buffer_bytes_per_connection_max(),
         };
-        let is_fair = |usage| self.is_fair(usage, purpose);
-        is_fair(usage) || usage.connection <= evicts_up_to && self.make_room(usage, Resource::Memory, is_fair)
+        usage.connection <= evicts_up_to
+            && self.accounts.clients.make_room(self.account.key, usage, Scarce::Memory, is_fair)
     }
 
-    /// Counts a call that is refused because there is no memory for it, and returns the status of its response.
+    /// Logs that the connection has no room.
     #[cold]
-    pub(crate) fn refuse_for_memory(&self) -> Status {
-        self.accounts.refusals.count(Refusal::OutOfMemory);
-        self.note_out_of_memory();
-        Status::Overloaded
+    pub(super) fn log_shortage(&self) {
+        let settings = self.limits().memory_settings();
+        let reason = match self.limits().when_full() {
+            WhenFull::Wait => "calls wait for memory, because handlers or readers are slower than senders: see ",
+            WhenFull::Refuse => {
+                "client uses more than its fair share of the memory: it reads too slowly, or makes too many large \
+                 calls; see "
+            }
+        };
+        self.log(reason, settings);
     }
 
-    /// Records that there was no memory for a request. A peer is blocked if its connections repeatedly end after this.
+    /// Counts a call that is refused because there is no memory for it, unless its client repeats it and waits.
     #[cold]
-    pub(crate) fn note_out_of_memory(&self) {
-        *self.out_of_memory_at.lock() = Some(Instant::now());
+    pub(crate) fn count_refusal(&self) {
+        if !self.can_wait() {
+            self.accounts.refusals.count(Refusal::OutOfMemory);
+        }
+        self.note_refusal();
+    }
+
+    /// Records that there was no memory for a request.
+    #[cold]
+    pub(super) fn note_refusal(&self) {
+        self.accounts.memory.with(|ledger| ledger.record_refusal());
+        self.log_shortage();
+        self.note_incident_if_refusing();
+    }
+
+    /// Records that a request has exceeded the memory. It counts against the peer only if the user has set a maximum,
+    /// because other clients may have the same address.
+    pub(super) fn note_incident_if_refusing(&self) {
+        if self.limits().when_full() == WhenFull::Refuse {
+            self.note_excess();
+        }
+    }
+
+    /// Records that the connection has used too much. A peer is blocked if its connections repeatedly end after this.
+    #[cold]
+    pub(crate) fn note_excess(&self) {
+        *self.excess_at.lock() = Some(Instant::now());
+    }
+
+    /// Disconnects the client for memory that was taken before it could be refused, such as responses on lanes.
+    #[cold]
+    pub(super) fn evict_for_excess(&self) {
+        self.note_excess();
+        self.evict("client disconnected: the server is out of memory, and this client requests more");
     }
 
     /// Records that the connection has ended.
     pub(crate) fn on_end(&self) {
         self.limit_unread(0);
-        if self.out_of_memory_at.lock().is_some_and(|at| at.elapsed() < SHORTAGE_COUNTS_FOR) {
+        if self.excess_at.lock().is_some_and(|at| at.elapsed() < EXCESS_COUNTS_FOR) {
             self.account.record_incident();
         }
+    }
+}
+
+impl Client for Share {
+    fn link(&self) -> &dyn Link {
+        &*self.link
+    }
+
+    fn identity(&self) -> Option<&PeerIdentity> {
+        self.identity.as_ref()
+    }
+
+    fn charged(&self, resource: Scarce) -> LimitUsage {
+        match resource {
+            Scarce::Memory => self.standing(|standing| standing.charged()),
+            Scarce::Calls => self.usage(Resource::Calls),
+        }
+    }
+
+    fn memory_held(&self) -> usize {
+        self.standing(|standing| standing.held().connection)
+    }
+
+    fn evicted_at(&self) -> Option<Instant> {
+        self.evicted_at.get().copied()
+    }
+
+    fn evict(&self, reason: &'static str) {
+        if self.evicted_at.set(Instant::now()).is_ok() {
+            self.disconnect(CloseCode::Stalled, reason);
+        }
+    }
+
+    fn free_memory(&self, counted: usize) {
+        if self.has_mostly_unread_requests() {
+            // The client keeps its connection, because slow handlers have caused its usage.
+            return self.discard_unread();
+        }
+        // Its data may have been read or discarded since it was counted.
+        self.release_read();
+        let has_freed_most = self.charged(Scarce::Memory).connection < counted / 2;
+        if !has_freed_most {
+            self.evict("client disconnected: the server is out of memory, and this client uses the most");
+        }
+    }
+}
+
+impl Drop for Share {
+    fn drop(&mut self) {
+        self.accounts.memory.with(|ledger| {
+            ledger.remove(self.unread.holding);
+            ledger.close(self.in_ledger);
+        });
     }
 }
 
@@ -308,6 +440,13 @@ impl Charge {
         charge
     }
 
+    /// Counts an allowance of `bytes`, unless the allowances of all connections would take too much of the budget.
+    pub(crate) fn of_allowance(share: &Arc<Share>, bytes: usize) -> Option<Self> {
+        let all = share.usage(Resource::Allowance).server + bytes;
+        (all <= share.limits().buffer_bytes_max() / ALLOWANCES_PART)
+            .then(|| Self::new(share, Resource::Allowance, bytes))
+    }
+
     pub(crate) fn set(&mut self, amount: usize) {
         if amount != self.amount {
             self.share.change(self.resource, self.amount, amount);
@@ -322,5 +461,54 @@ impl Drop for Charge {
     }
 }
 
-/// The number of calls that a client may have even if it exceeds its fair share, as long as the server is not full.
-pub(super) const CALLS_GUARANTEED: usize = 64;
+/// All allowances together may exceed the budget by the budget divided by this number.
+const ALLOWANCES_PART: usize = 4;
+
+/// The reserve for the unary calls of small clients is the default limit of calls divided by this number.
+const CALLS_RESERVE_PART: usize = 8;
+
+#[cfg(test)]
+mod tests {
+    use std::{net::SocketAddr, sync::atomic::AtomicUsize};
+
+    use super::*;
+    use crate::{Carrier, limits::MemoryReservation, target::PeerKey};
+
+    struct UnreadBytes(AtomicUsize);
+
+    impl Link for UnreadBytes {
+        fn peer_addr(&self) -> SocketAddr {
+            ([127, 0, 0, 1], 1).into()
+        }
+
+        fn carrier(&self) -> Carrier {
+            Carrier::Quic
+        }
+
+        fn peer_key(&self) -> PeerKey {
+            self.peer_addr().into()
+        }
+
+        fn close(&self, _: CloseCode) {}
+
+        fn unread_bytes(&self) -> usize {
+            self.0.load(Ordering::Relaxed)
+        }
+    }
+
+    #[test]
+    fn client_is_not_disconnected_for_data_that_has_been_read() {
+        const LIMIT: usize = 1 << 20;
+        for (still_unread, is_evicted) in [(LIMIT, true), (0, false)] {
+            let limits = ServerLimits { buffer_bytes_max: Some(LIMIT), ..ServerLimits::default() };
+            let accounts = Arc::new(Accounts::new(limits, 1));
+            let upload = Arc::new(UnreadBytes(LIMIT.into()));
+            let uploader = Share::new(&accounts, Arc::clone(&upload) as _, None);
+            assert!(uploader.reserve_unread());
+            upload.0.store(still_unread, Ordering::Relaxed);
+            let other = Share::new(&accounts, Arc::new(UnreadBytes(0.into())), None);
+            MemoryReservation::of_stream(&other).expect("the server makes room");
+            assert_eq!(uploader.evicted_at().is_some(), is_evicted);
+        }
+    }
+}

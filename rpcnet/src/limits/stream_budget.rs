@@ -1,111 +1,100 @@
 //! The memory for the responses of a streaming call.
+//!
+//! A stream runs ahead of its reader while there is room for that. Otherwise, it produces only items that the reader
+//! has credit for or awaits, so that paused streams cannot take the memory of those that are read.
 
-use std::sync::Arc;
+use std::{
+    sync::{Arc, atomic::Ordering},
+    task::{self, Poll},
+};
 
-use tokio::time::Instant;
-
-use super::{Charge, MemoryReservation, Purpose, Refusal, Resource, Share, fair_share::LimitUsage};
-use crate::call::ByteBudget;
+use super::{MemoryReservation, Rank, ResponseSize, Share, Until, Use};
+use crate::call::{BATCH_BYTES, BUDGET_STEP_BYTES, Backlog, Demand, ResponseBudget, Room};
 
 /// Accounts for the responses of a streaming call, in the handler's queue and in the carrier's send buffer.
 #[derive(Debug)]
 pub(crate) struct StreamBudget {
-    /// Counts the reservation as [`Resource::Streamed`] as well.
-    streamed: Charge,
-    /// The response that waits for memory. It does not count towards the reservation.
-    delayed: Charge,
-    reservation: MemoryReservation,
-    /// When the wait for memory began, if clients cannot make room by reading.
-    blocked_since: Option<Instant>,
+    undelivered: MemoryReservation,
+    /// Whether the latest item was produced ahead of the reader.
+    is_ahead: bool,
+    /// The memory for the item that the handler is about to produce.
+    next: MemoryReservation,
+    item_size: Arc<ResponseSize>,
 }
 
 impl StreamBudget {
-    pub(crate) fn new(share: &Arc<Share>) -> Self {
-        let [streamed, delayed] = [Resource::Streamed, Resource::Delayed].map(|counted| Charge::new(share, counted, 0));
-        Self { streamed, delayed, reservation: MemoryReservation::new(share), blocked_since: None }
+    pub(crate) fn new(share: &Arc<Share>, item_size: Arc<ResponseSize>) -> Self {
+        let undelivered = MemoryReservation::new(share, Until::Transferred);
+        Self { undelivered, is_ahead: false, next: MemoryReservation::new(share, Until::Processed), item_size }
     }
 
-    /// Returns whether the client's share has room for a response of `bytes`.
-    fn has_room_for(&self, bytes: usize) -> bool {
-        let share = self.reservation.share();
-        let usage = share.memory().with(bytes);
-        if usage.connection <= share.limits().message_bytes_max {
-            // If the memory is exhausted, this disconnects the largest client.
-            return share.allows(usage, Purpose::Existing);
-        }
-        self.is_within_share(usage)
+    fn share(&self) -> &Share {
+        self.undelivered.share()
     }
 
-    fn is_within_share(&self, usage: LimitUsage) -> bool {
-        let share = self.reservation.share();
-        // If the peer uses most of the memory, an eighth of the limit stays free for others.
-        let is_greedy = usage.connection > share.limits().message_bytes_max && usage.peer > usage.server / 2;
-        let reserved = if is_greedy { share.limits().buffer_bytes_max() / 8 } else { 0 };
-        share.is_within_share(LimitUsage { server: usage.server + reserved, ..usage }, Purpose::Existing)
-    }
-
-    /// Returns whether the stream, which has no room for a response of `bytes`, has waited too long.
-    ///
-    /// The wait has no limit if clients can make room by reading the responses of their streams. Otherwise, the memory
-    /// may belong to calls that are waiting as well, so the stall timeout applies to prevent a deadlock. Later
-    /// responses do not wait again until there has been room, because each one would take the whole timeout.
-    fn has_timed_out(&mut self, bytes: usize) -> bool {
-        let share = self.reservation.share();
-        if self.is_within_share(share.memory().without(share.usage(Resource::Streamed)).with(bytes)) {
-            self.blocked_since = None;
-            return false;
-        }
-        self.blocked_since.get_or_insert_with(Instant::now).elapsed() >= share.limits().stall_timeout
-    }
-
-    /// Counts a response as waiting for memory. Returns whether it may wait: a quarter of the memory limit is available
-    /// for this, and is divided fairly among the peers.
-    fn delay(&mut self, bytes: usize) -> bool {
-        self.delayed.set(bytes);
-        let share = self.reservation.share();
-        // A batch is slightly larger than its last item.
-        let guaranteed = share.limits().message_bytes_max.saturating_mul(2);
-        let limit = (share.limits().buffer_bytes_max() / 4).max(guaranteed);
-        LimitUsage { connection: 0, ..share.usage(Resource::Delayed) }.is_fair(limit, guaranteed, Purpose::New)
+    fn has_room_ahead(&self, backlog: &Backlog) -> bool {
+        let own = backlog.undelivered;
+        self.share().standing(|standing| standing.allows_more_ahead(own))
     }
 }
 
-impl ByteBudget for StreamBudget {
-    fn resize(&mut self, bytes: usize) -> bool {
-        if bytes > self.reservation.bytes() {
-            // A waiting response is pushed without another call of `fits` if its handler is dropped.
-            self.delayed.set(0);
+impl ResponseBudget for StreamBudget {
+    fn poll_room(&mut self, backlog: &Backlog, cx: &task::Context<'_>) -> Poll<Room> {
+        let expected = Some(self.item_size.expected()).filter(|bytes| *bytes >= BATCH_BYTES).unwrap_or(0);
+        // After an item that may be large, the next one needs room of its own.
+        let batch_bytes = |bytes: usize| if expected > 0 { 0 } else { bytes };
+        // The delivery of a few bytes is not tracked, so nothing would wake a writer that waits for it.
+        let is_delivered = backlog.undelivered < BUDGET_STEP_BYTES;
+        let is_small = is_delivered && expected == 0;
+        if is_small && self.share().accounts.memory.is_plentiful() || self.has_room_ahead(backlog) {
+            self.next.release();
+            self.is_ahead = true;
+            return Poll::Ready(Room::Free { batch_bytes: batch_bytes(BATCH_BYTES) });
         }
-        let is_resized = self.reservation.resize(bytes, Purpose::Existing);
-        self.streamed.set(self.reservation.bytes());
-        is_resized
-    }
-
-    /// Also returns `true` if there is no room, but the response has waited too long, or too many others are waiting.
-    /// The stream then ends, unless [`resize`](Self::resize) can make room.
-    fn fits(&mut self, bytes: usize) -> bool {
-        if self.has_room_for(bytes) {
-            self.blocked_since = None;
-        } else if !self.has_timed_out(bytes) && self.delay(bytes) {
-            return false;
+        let credit = backlog.credit.unwrap_or(usize::MAX);
+        let is_covered = backlog.credit.map_or(is_small, |credit| credit > expected);
+        let is_needed = is_covered || is_delivered && backlog.demand == Demand::Awaited;
+        if !is_needed {
+            self.next.release();
+            let can_ask = is_delivered && expected > 0 && backlog.demand == Demand::Unknown;
+            return if can_ask { Poll::Ready(Room::AskReader) } else { Poll::Pending };
         }
-        self.delayed.set(0);
-        true
+        if is_small {
+            self.is_ahead = false;
+            return Poll::Ready(Room::Free { batch_bytes: credit.min(BUDGET_STEP_BYTES) });
+        }
+        let bytes = expected.max(BATCH_BYTES);
+        std::task::ready!(self.next.poll_acquire(Use::of_response(bytes), bytes, Rank::NORMAL, cx));
+        self.is_ahead = false;
+        Poll::Ready(Room::Reserved { batch_bytes: batch_bytes(credit.min(BATCH_BYTES)) })
     }
 
-    /// Returns whether the next message may be written. A part of both limits stays free for it, because its size is
-    /// unknown, and for new calls. A small message that does not fit would end its stream.
-    fn has_room(&self) -> bool {
-        let share = self.reservation.share();
-        let limits = share.limits();
-        let usage = share.memory();
-        let free = limits.buffer_bytes_max().saturating_sub(usage.server);
-        // If others use most of the memory, this client can still use a small part of the rest.
-        let leaves_room = free >= limits.buffer_bytes_max() / 4 || usage.peer <= free / 8;
-        usage.connection <= limits.buffer_bytes_per_connection_max() / 4 && leaves_room && share.has_room()
+    fn on_item(&mut self, bytes: usize) {
+        self.item_size.record(bytes);
     }
 
-    fn on_overflow(&self) {
-        self.reservation.share().accounts.refusals.count(Refusal::ResponseDiscarded);
+    fn end_reservation(&mut self) {
+        self.next.release();
+    }
+
+    fn set_undelivered(&mut self, bytes: usize) {
+        let before = self.undelivered.bytes();
+        let usage = if self.is_ahead { Use::Ahead } else { Use::of_response(bytes) };
+        self.undelivered.force(usage, bytes);
+        self.share().progress.streamed.fetch_add(bytes.wrapping_sub(before), Ordering::Relaxed);
+    }
+
+    fn record_progress(&self, bytes: usize) {
+        self.undelivered.record_progress(bytes);
+    }
+
+    fn poll_revoked(&mut self, cx: &task::Context<'_>) -> Poll<()> {
+        self.undelivered.poll_revoked(cx)
+    }
+}
+
+impl Drop for StreamBudget {
+    fn drop(&mut self) {
+        self.set_undelivered(0);
     }
 }

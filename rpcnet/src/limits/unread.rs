@@ -1,44 +1,72 @@
 //! Accounts for stream data that the carrier has received but the session cannot read yet.
 //!
-//! There is usually little such data, because streams are read as data arrives. But a handler may not read its
-//! requests, and a client may leave a gap at the start of each stream and send the rest.
+//! There is usually little such data, because streams are read as data arrives. But a client without credit fills the
+//! window of a stream whose handler does not read, and a client may leave a gap at the start of each stream.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::sync::Notify;
 
-use super::{Purpose, Resource, Share};
+use super::{
+    Share, Use,
+    fair_share::Purpose,
+    memory::{HoldingId, Ledger},
+};
 
 /// The memory that is reserved for a connection's unread data.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Unread {
+    pub(super) holding: HoldingId,
+    /// The size of the holding. Changes only while the ledger is locked.
     reserved: AtomicUsize,
     /// Notified when there is no memory for the data. Streams whose handlers do not read then discard their requests.
     pub(crate) no_room: Notify,
 }
 
 impl Unread {
+    pub(super) fn new(holding: HoldingId) -> Self {
+        Self { holding, reserved: AtomicUsize::new(0), no_room: Notify::new() }
+    }
+
     pub(crate) fn reserved(&self) -> usize {
         self.reserved.load(Ordering::Relaxed)
+    }
+
+    fn set(&self, ledger: &mut Ledger, bytes: usize) {
+        let before = self.reserved.swap(bytes, Ordering::Relaxed);
+        ledger.record_progress(self.holding, before.saturating_sub(bytes));
+        ledger.set(self.holding, Use::Unread, bytes);
     }
 }
 
 impl Share {
-    /// Resizes the reservation to the current amount of unread data. Returns whether the client's share permits it.
+    /// Resizes the reservation to the current amount of unread data. Returns whether there is room for it.
     pub(crate) fn reserve_unread(&self) -> bool {
+        let memory = &self.accounts.memory;
         let bytes = self.link.unread_bytes();
-        self.limit_unread(bytes);
         let more = bytes.saturating_sub(self.unread.reserved());
-        let has_room = more == 0 || self.add_held(more, |share, usage| share.allows(usage, Purpose::Existing));
+        let (is_revoked, has_room) = memory.with(|ledger| {
+            let standing = ledger.standing(self.in_ledger);
+            // The data of a client that can wait is about to be read or refused, or has memory of its own.
+            let is_passing = self.can_wait() && !standing.is_excessive();
+            (ledger.is_revoked(self.unread.holding), more == 0 || is_passing || standing.allows(Use::Unread, more))
+        });
+        if is_revoked {
+            self.log("uploads failed: other calls need memory, and the handlers of this client do not read", "");
+            self.discard_unread();
+            return true;
+        }
+        let has_room = has_room || self.makes_room(more, Purpose::Existing);
         if has_room {
-            self.unread.reserved.fetch_add(more, Ordering::Relaxed);
+            memory.with(|ledger| self.unread.set(ledger, bytes));
         }
         has_room
     }
 
     /// Returns whether most of the client's memory is unread data, while a handler does not read.
     pub(super) fn has_mostly_unread_requests(&self) -> bool {
-        self.progress.is_blocked_on_handler() && self.unread.reserved() > self.used.get(Resource::Memory) / 2
+        let (unread, all) = self.standing(|standing| (standing.held_for(Use::Unread), standing.held()));
+        self.progress.is_blocked_on_handler() && unread.connection > all.connection / 2
     }
 
     /// Discards the further requests of all streams whose handlers do not read. These handlers receive `Overloaded`.
@@ -51,17 +79,16 @@ impl Share {
     }
 
     /// Releases the memory of data that has been read since the last [`Share::reserve_unread`]. It would otherwise
-    /// count twice, since it also counts for its request. Returns the number of released bytes.
-    pub(crate) fn release_read(&self) -> usize {
-        if self.unread.reserved() == 0 { 0 } else { self.limit_unread(self.link.unread_bytes()) }
+    /// count twice, since it also counts for its request.
+    pub(crate) fn release_read(&self) {
+        if self.unread.reserved() > 0 {
+            self.limit_unread(self.link.unread_bytes());
+        }
     }
 
-    /// Reduces the reservation for unread data to `bytes` if it is larger. Returns the number of released bytes.
-    pub(super) fn limit_unread(&self, bytes: usize) -> usize {
-        let released = self.unread.reserved.fetch_min(bytes, Ordering::Relaxed).saturating_sub(bytes);
-        if released > 0 {
-            self.release_held(released);
-        }
-        released
+    /// Reduces the reservation for unread data to `bytes` if it is larger.
+    pub(super) fn limit_unread(&self, bytes: usize) {
+        self.accounts.memory.with(|ledger| self.unread.set(ledger, bytes.min(self.unread.reserved())));
+        self.notify();
     }
 }

@@ -30,8 +30,34 @@ pub(crate) struct Fields {
     pub(crate) forwarded: u8,
     /// The id of a forwarded call's user. Empty if it is invalid.
     pub(crate) user: Option<Arc<str>>,
+    pub(crate) flow: Flow,
     /// The tag of an unknown critical field. The call must be refused.
     pub(crate) unknown_critical: Option<u8>,
+}
+
+/// The part of a request on a stream of its own in flow control. Each variant has a number of bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Flow {
+    #[default]
+    None,
+    /// The unary request has this size, and follows at once.
+    Size(u32),
+    /// The unary request has this size, and follows when the server has memory for it.
+    Waiting(u32),
+    /// The first credit for the responses of a streaming call.
+    Credit(u32),
+}
+
+impl Flow {
+    /// Returns the tag and the value of the field.
+    fn field(self) -> Option<(u8, u32)> {
+        match self {
+            Self::None => None,
+            Self::Size(bytes) => Some((SIZE, bytes)),
+            Self::Waiting(bytes) => Some((WAITING, bytes)),
+            Self::Credit(bytes) => Some((CREDIT, bytes)),
+        }
+    }
 }
 
 /// The encoding of arguments, values, errors and the items of streams.
@@ -84,6 +110,9 @@ impl Fields {
                 ERROR_CLASS => fields.error_class = ErrorClass::from_field(&value),
                 LATE_REFUSAL => fields.late_refusal = value.first().copied(),
                 FORWARDED => fields.forwarded = value.first().copied().unwrap_or(0),
+                SIZE => fields.flow = Flow::Size(read_u32(&value)?),
+                WAITING => fields.flow = Flow::Waiting(read_u32(&value)?),
+                CREDIT => fields.flow = Flow::Credit(read_u32(&value)?),
                 #[cfg(feature = "json")]
                 ENCODING if *value == [JSON] => fields.encoding = Encoding::Json,
                 SCHEMA => fields.schema = (&*value).try_get_u64_le().unwrap_or(0),
@@ -119,6 +148,7 @@ impl Fields {
             && self.late_refusal.is_none()
             && self.forwarded == 0
             && self.user.is_none()
+            && self.flow == Flow::None
     }
 
     /// Returns the size of the encoded fields.
@@ -157,6 +187,10 @@ impl Fields {
             out.put_u16_le(id.len() as u16);
             out.put_slice(id.as_bytes());
         }
+        if let Some((tag, bytes)) = self.flow.field() {
+            out.put_slice(&[tag, FLOW_BYTES as u8, 0]);
+            out.put_u32_le(bytes);
+        }
         out.put_slice(self.compression.field());
         out.put_slice(self.encoding.field());
     }
@@ -170,7 +204,8 @@ impl Fields {
         let user = self.user.as_ref().map_or(0, |id| FIELD_HEADER_BYTES + id.len());
         let forwarded = if self.forwarded == 0 { 0 } else { FIELD_HEADER_BYTES + 1 };
         let failure = error_class + late_refusal + forwarded;
-        metadata + user + failure + self.compression.field().len() + self.encoding.field().len()
+        let flow = self.flow.field().map_or(0, |_| FIELD_HEADER_BYTES + FLOW_BYTES);
+        metadata + user + failure + flow + self.compression.field().len() + self.encoding.field().len()
     }
 }
 
@@ -196,6 +231,14 @@ impl Compression {
     }
 }
 
+fn read_u32(mut value: &[u8]) -> Result<u32, ProtocolError> {
+    value.try_get_u32_le().map_err(|_| ProtocolError::BadFields)
+}
+
+const SIZE: u8 = 0x0b;
+const WAITING: u8 = 0x0c;
+const CREDIT: u8 = 0x0d;
+const FLOW_BYTES: usize = size_of::<u32>();
 const METADATA: u8 = 0x01;
 const ERROR_CLASS: u8 = 0x07;
 const LATE_REFUSAL: u8 = 0x08;

@@ -43,6 +43,10 @@ byte_enum! {
         Outlook = 0x09,
         /// Control stream: the client asks whether a stream has a slot at the server, or the server answers.
         Lookup = 0x0a,
+        /// Control stream: the receiver of a streaming call's data permits more of it.
+        Credit = 0x0b,
+        /// Control stream: the server lets one stream of requests at a time exceed its first credit.
+        Allowance = 0x0c,
         /// Lane or call stream: the head of a request. On a lane, the message follows in the same frame.
         Request = 0x90,
         /// Lane or call stream: the status of a finished call. On a lane, the message follows in the same frame.
@@ -64,6 +68,12 @@ byte_enum! {
         Message = 0xa1,
         /// Streaming call: the caller has sent its last request.
         End = 0xa2,
+        /// Streaming call, sent by the client: the size of the next message.
+        Size = 0xa3,
+        /// Streaming call, sent by the server: the client must tell when its reader awaits the next item.
+        Probe = 0xa4,
+        /// Call stream: the server has memory for a request that waits for it.
+        Continue = 0xa5,
     }
 }
 
@@ -143,7 +153,7 @@ mod tests {
     #[test]
     fn every_type_round_trips_through_its_byte() {
         let known = (0..=u8::MAX).filter_map(|byte| FrameKind::from_byte(byte).map(|kind| (byte, kind)));
-        assert_eq!(known.clone().count(), 20);
+        assert_eq!(known.clone().count(), 25);
         for (byte, kind) in known {
             assert_eq!(kind.byte(), byte);
         }

@@ -124,6 +124,22 @@ impl Hello {
         self.features & OUTLOOKS != 0
     }
 
+    /// Announces that the sender obeys credit. A server with `limits_requests` also grants it.
+    pub(crate) const fn with_credit(self, obeys: bool, limits_requests: bool) -> Self {
+        let features = if obeys { CREDIT } else { 0 } | if limits_requests { LIMITED_REQUESTS } else { 0 };
+        Self { features: self.features | features, ..self }
+    }
+
+    /// Returns whether the sender obeys credit.
+    pub(crate) const fn obeys_credit(&self) -> bool {
+        self.features & CREDIT != 0
+    }
+
+    /// Returns whether requests to this server need credit.
+    pub(crate) const fn limits_requests(&self) -> bool {
+        self.obeys_credit() && self.features & LIMITED_REQUESTS != 0
+    }
+
     /// Announces the compression that the sender supports.
     pub(crate) fn with_compression(self, compression: Compression) -> Self {
         Self { features: self.features | feature_of(compression), ..self }
@@ -228,6 +244,8 @@ const SLOTS: u32 = 0x20;
 const LOGIN: u32 = 0x40;
 const OUTLOOKS: u32 = 0x80;
 const LOOKUPS: u32 = 0x100;
+const CREDIT: u32 = 0x200;
+const LIMITED_REQUESTS: u32 = 0x400;
 /// The maximum number of schemas in a hello frame. They take 8 KiB.
 const SCHEMAS_MAX: usize = 512;
 

@@ -124,6 +124,20 @@ impl FrameReader {
         Some(value)
     }
 
+    /// Returns the type of the next frame without consuming it, or `None` if its header is incomplete.
+    pub(crate) fn next_kind(&mut self) -> Result<Option<u8>, ProtocolError> {
+        let header = self.header()?;
+        if header.is_none() {
+            self.fill_partial_to(HEADER_BYTES);
+        }
+        Ok(header.map(|(kind, _)| kind))
+    }
+
+    /// Returns the number of received bytes that have not been returned yet.
+    pub(crate) fn buffered_bytes(&self) -> usize {
+        self.chunk.len() + self.partial.len()
+    }
+
     /// Returns the type and length of the next frame, or `None` if its header is incomplete.
     fn header(&mut self) -> Result<Option<(u8, usize)>, ProtocolError> {
         if !self.partial.is_empty() {

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::{Server, ServerShared, hooks::NotReady};
 use crate::{
     Carrier, PeerIdentity, ServiceDescriptor,
-    limits::{Resource, Share},
+    limits::{Client, Scarce},
 };
 
 /// The load of a server.
@@ -159,7 +159,7 @@ impl ServerMonitor {
             connections: self.shared.life().connections(),
             max_connections: limits.max_connections,
             streaming_calls: self.shared.host.streams.load(Ordering::Relaxed),
-            memory_for_messages: self.shared.host.accounts.total(Resource::Memory),
+            memory_for_messages: self.shared.host.accounts.memory.held(),
             max_memory_for_messages: limits.buffer_bytes_max(),
         }
     }
@@ -210,13 +210,14 @@ impl ServerMonitor {
 
     /// Returns the open [connections](Self::connections), each with the verified names of its client, if it has any.
     pub fn connections_with_identities(&self) -> Vec<(ConnectionLoad, Option<PeerIdentity>)> {
-        let load = |share: &Share| ConnectionLoad {
-            address: share.link.peer_addr(),
-            carrier: share.link.carrier(),
-            calls_in_flight: share.usage(Resource::Calls).connection,
-            memory_for_messages: share.usage(Resource::Memory).connection,
+        let load = |client: &dyn Client| ConnectionLoad {
+            address: client.link().peer_addr(),
+            carrier: client.link().carrier(),
+            calls_in_flight: client.charged(Scarce::Calls).connection,
+            memory_for_messages: client.memory_held(),
         };
-        self.shared.host.accounts.shares.all().iter().map(|share| (load(share), share.identity.clone())).collect()
+        let clients = self.shared.host.accounts.clients.all();
+        clients.iter().map(|client| (load(&**client), client.identity().cloned())).collect()
     }
 
     /// Measures how long a new handler of the busiest method waits for a thread of the application runtime.

@@ -32,9 +32,9 @@ impl ServerMonitor {
         for (metric, value) in gauges {
             metric.to_gauge(&[port.clone().into()]).set(value as f64);
         }
-        let shares = self.shared.host.accounts.shares.all();
+        let clients = self.shared.host.accounts.clients.all();
         for carrier in Carrier::ALL {
-            let connections = shares.iter().filter(|share| share.link.carrier() == carrier).count();
+            let connections = clients.iter().filter(|client| client.link().carrier() == carrier).count();
             SERVER_CARRIER_CONNECTIONS
                 .to_gauge(&[port.clone().into(), carrier.as_str().into()])
                 .set(connections as f64);

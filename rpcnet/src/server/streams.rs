@@ -17,7 +17,7 @@ use crate::{
         qmux::{self, RemoteEnd, Rescuer, Role},
         tcp::{self, Accepted, Listener, Socket, buffered},
     },
-    limits::{CountedConnection, Refusal, streams_of_next},
+    limits::{CountedConnection, Refusal},
     login::Login,
     session::serving::stop_grace,
     sys::{RECHECK_INTERVAL, unix},
@@ -79,7 +79,6 @@ pub(super) struct AdmittedClient {
     pub(super) login: Option<Login>,
     /// The request of a WebSocket, if the server requires a login.
     pub(super) request: Option<Arc<HttpRequest>>,
-    streams_max: u64,
     counted: CountedConnection,
 }
 
@@ -95,10 +94,8 @@ impl AdmittedClient {
                 false => RpcError::new(ErrorKind::Overloaded, Executed::No, "connection refused: too many connections"),
             });
         }
-        let streams_max =
-            streams_of_next(accounts.connections_of(peer.key), shared.config.settings().connection.quic_streams_max());
         let counted = accounts.count_connection(peer.key);
-        Ok(Self { shared: Arc::clone(shared), peer, identity: None, login: None, request: None, streams_max, counted })
+        Ok(Self { shared: Arc::clone(shared), peer, identity: None, login: None, request: None, counted })
     }
 
     pub(super) fn without_tls(
@@ -120,11 +117,12 @@ impl AdmittedClient {
 
     /// Serves the connection until either end closes it. Must run on an IO runtime.
     pub(super) async fn serve(self, socket: Socket) {
-        let Self { shared, peer, identity, login, request, streams_max, counted } = self;
+        let Self { shared, peer, identity, login, request, counted } = self;
         let addr = peer.addr;
         let accounts = Arc::clone(&shared.host.accounts);
-        let (connected, io) =
-            qmux::start(socket, peer, Role::Server { streams_max }, &shared.config.settings().connection);
+        let settings = &shared.config.settings().connection;
+        let role = Role::Server { streams_max: settings.quic_streams_max() };
+        let (connected, io) = qmux::start(socket, peer, role, settings);
         let io = io.run(Some(shared.rescuers.get_or(Rescuer::start)));
         // A set ends its task when it is dropped.
         let mut io_task = JoinSet::new();

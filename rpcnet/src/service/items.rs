@@ -14,17 +14,13 @@ use futures::Stream;
 use crate::{
     Context,
     call::{
-        BUDGET_STEP_BYTES, CallStreams, CountedMessages, MessageQueue, Reply,
+        BATCH_BYTES, BUDGET_STEP_BYTES, CallStreams, CountedMessages, MessageQueue, Reply,
         pace::{Pace, Turn},
         signature::EncodeItem,
     },
     codec::{SentLists, lend},
     proto::{Encoding, Status, begin_message, end_message, put_message, started},
-    sys::{
-        RECHECK_INTERVAL, release_woken_task,
-        runtime::{Sleep, sleep},
-        yield_task,
-    },
+    sys::{release_woken_task, yield_task},
 };
 
 pin_project_lite::pin_project! {
@@ -45,15 +41,13 @@ pin_project_lite::pin_project! {
 
 /// The next action of [`SendItems`].
 enum Step {
-    /// The next item is produced only when there is room, because its memory would not be counted while it waits.
+    /// The stream is polled only when there is room, because an item that exists cannot be refused.
     WaitForRoom,
     Produce,
-    /// Pushes the batch and the last item, once they fit into the memory limit.
+    /// Pushes the batch and the last item.
     Push {
         ends_turn: bool,
     },
-    /// Returns the final reply, once the batch fits into the memory limit.
-    End(Box<Reply>),
 }
 
 impl<St, R> SendItems<St, R> {
@@ -71,9 +65,9 @@ impl<St, R> SendItems<St, R> {
             lists: SentLists::new(encoding),
             messages,
             item_bytes_max: response_bytes_max,
-            writer: Writer { responses, frame: Vec::new(), message_bytes: None, retry: None },
+            writer: Writer { responses, frame: Vec::new(), message_bytes: None, batch_bytes: 0, is_reserved: false },
             pace: Pace::Busy,
-            step: Step::Produce,
+            step: Step::WaitForRoom,
         }
     }
 }
@@ -90,8 +84,8 @@ impl<St: Stream<Item = R>, R> Future for SendItems<St, R> {
         loop {
             match this.step {
                 Step::WaitForRoom => {
-                    // This fails if the reader was dropped. The handler of a `no_cancel` method still runs to its end.
-                    let _ = ready!(writer.responses.poll_room(cx));
+                    writer.end_reservation();
+                    (writer.batch_bytes, writer.is_reserved) = ready!(writer.responses.poll_room_for_items(cx));
                     *this.step = Step::Produce;
                 }
                 Step::Produce => {
@@ -102,13 +96,15 @@ impl<St: Stream<Item = R>, R> Future for SendItems<St, R> {
                             continue;
                         }
                         *this.pace = Pace::Waiting;
+                        *this.step = Step::WaitForRoom;
+                        writer.end_reservation();
                         writer.free_large_buffer();
                         return Poll::Pending;
                     };
                     let encode = |item| writer.encode(|out| (this.encode)(item, this.lists, out), *this.item_bytes_max);
                     if let Err(reply) = item.map_or_else(|| Err(Reply::status(Status::Ok, "")), encode) {
-                        *this.step = Step::End(Box::new(reply));
-                        continue;
+                        writer.finish();
+                        return Poll::Ready(reply);
                     }
                     this.messages.count_sent();
                     polled_bytes += writer.frame.len();
@@ -116,11 +112,8 @@ impl<St: Stream<Item = R>, R> Future for SendItems<St, R> {
                     *this.step = if ends_turn { Step::Push { ends_turn } } else { writer.add_to_batch(polled_bytes) };
                 }
                 &mut Step::Push { ends_turn } => {
-                    ready!(writer.poll_fits(cx));
                     writer.push();
-                    if writer.responses.has_overflowed() {
-                        return Poll::Ready(Reply::status(Status::ResponseDiscarded, ""));
-                    }
+                    writer.end_reservation();
                     *this.step = Step::WaitForRoom;
                     if ends_turn {
                         yield_task(cx);
@@ -128,7 +121,6 @@ impl<St: Stream<Item = R>, R> Future for SendItems<St, R> {
                     }
                     release_woken_task();
                 }
-                Step::End(reply) => return writer.poll_end(reply, cx),
             }
         }
     }
@@ -141,8 +133,10 @@ struct Writer {
     frame: Vec<u8>,
     /// The size of that item without its header. `None` if there is none, or a panic has left it incomplete.
     message_bytes: Option<usize>,
-    /// Ends a pause while there is no memory for a large batch.
-    retry: Option<Pin<Box<Sleep>>>,
+    /// The size at which the current batch is full.
+    batch_bytes: usize,
+    /// Whether memory is reserved for this batch.
+    is_reserved: bool,
 }
 
 impl Writer {
@@ -162,7 +156,7 @@ impl Writer {
     #[inline]
     fn add_to_batch(&mut self, polled_bytes: usize) -> Step {
         let frame_bytes = self.frame.len();
-        if frame_bytes >= BATCH_BYTES {
+        if frame_bytes >= self.batch_bytes {
             return Step::Push { ends_turn: false };
         }
         let batch = self.responses.add_to_batch(&self.frame, self.message_bytes.take().unwrap_or(0));
@@ -171,7 +165,7 @@ impl Writer {
             release_woken_task();
         }
         match batch.bytes {
-            BATCH_BYTES.. => Step::Push { ends_turn: false },
+            bytes if bytes >= self.batch_bytes => Step::Push { ends_turn: false },
             // The item has begun a new batch.
             bytes if bytes == frame_bytes => {
                 if polled_bytes > BATCH_BYTES && !batch.has_woken_reader {
@@ -191,30 +185,16 @@ impl Writer {
         }
     }
 
-    fn poll_end(&mut self, reply: &mut Reply, cx: &mut task::Context<'_>) -> Poll<Reply> {
-        // A large error does not wait, because its memory would not be counted in the meantime.
-        let may_wait = reply.message.as_slice().len() < BUDGET_STEP_BYTES;
-        if may_wait && self.poll_fits(cx).is_pending() {
-            reply.shrink();
-            return Poll::Pending;
+    #[inline]
+    fn end_reservation(&mut self) {
+        if mem::take(&mut self.is_reserved) {
+            self.responses.end_reservation();
         }
-        self.push();
-        let discarded = Reply::status(Status::ResponseDiscarded, "");
-        Poll::Ready(if self.responses.has_overflowed() { discarded } else { mem::replace(reply, discarded) })
     }
 
-    /// Waits until the batch and the item fit into the memory limit. An empty queue always has room, even for large
-    /// items.
-    fn poll_fits(&mut self, cx: &mut task::Context<'_>) -> Poll<()> {
-        loop {
-            let bytes = self.responses.batch_bytes() + self.frame.len();
-            if bytes < BUDGET_STEP_BYTES || self.responses.fits(bytes) {
-                return Poll::Ready(());
-            }
-            let timer = self.retry.get_or_insert_with(|| Box::pin(sleep(RECHECK_INTERVAL)));
-            ready!(timer.as_mut().poll(cx));
-            self.retry = None;
-        }
+    fn finish(&mut self) {
+        self.push();
+        self.end_reservation();
     }
 
     fn free_large_buffer(&mut self) {
@@ -228,6 +208,8 @@ impl Drop for Writer {
     /// Earlier items are sent before the final response, however the handler has ended.
     fn drop(&mut self) {
         self.push();
+        // The handler may have been waiting for memory.
+        self.responses.end_reservation();
     }
 }
 
@@ -268,9 +250,6 @@ pub(crate) fn response_frames(call_id: u32, reply: Reply) -> Bytes {
     frames.into()
 }
 
-/// The size of a batch in bytes: about ten packets, so that the session is woken only once for many items.
-const BATCH_BYTES: usize = 16 * 1024;
-
 /// The largest buffer that a stream keeps while it waits. A small item then needs one allocation instead of three.
 const KEPT_BYTES_MAX: usize = 128;
 
@@ -282,44 +261,36 @@ mod tests {
     use std::{
         future::poll_fn,
         pin::pin,
-        sync::atomic::{AtomicBool, Ordering},
+        sync::atomic::{AtomicUsize, Ordering},
     };
 
-    use futures::{FutureExt, StreamExt, stream};
-    use tokio::time::timeout;
+    use futures::{FutureExt, StreamExt, poll, stream};
 
     use super::*;
-    use crate::call::ByteBudget;
+    use crate::call::{Backlog, Recipient, ResponseBudget, Room};
 
-    /// The budget of a client that has used up its share of the memory.
+    /// A budget with room for this many polls of a stream.
     #[derive(Debug)]
-    struct Exhausted;
+    struct Polls(Arc<AtomicUsize>);
 
-    impl ByteBudget for Exhausted {
-        fn resize(&mut self, _: usize) -> bool {
-            false
+    impl ResponseBudget for Polls {
+        fn poll_room(&mut self, _: &Backlog, _: &task::Context<'_>) -> Poll<Room> {
+            match self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |polls| polls.checked_sub(1)) {
+                Ok(_) => Poll::Ready(Room::Reserved { batch_bytes: 0 }),
+                Err(_) => Poll::Pending,
+            }
         }
 
-        fn has_room(&self) -> bool {
-            false
-        }
-    }
+        fn on_item(&mut self, _: usize) {}
 
-    /// A budget that makes batches wait until the flag is set.
-    #[derive(Debug)]
-    struct Limit(Arc<AtomicBool>);
+        fn end_reservation(&mut self) {}
 
-    impl ByteBudget for Limit {
-        fn resize(&mut self, _: usize) -> bool {
-            self.has_room()
-        }
+        fn set_undelivered(&mut self, _: usize) {}
 
-        fn has_room(&self) -> bool {
-            self.0.load(Ordering::Relaxed)
-        }
+        fn record_progress(&self, _: usize) {}
 
-        fn fits(&mut self, _: usize) -> bool {
-            self.has_room()
+        fn poll_revoked(&mut self, _: &task::Context<'_>) -> Poll<()> {
+            Poll::Pending
         }
     }
 
@@ -338,33 +309,28 @@ mod tests {
         SendItems::new(sizes, encode, Encoding::MessagePack, streams)
     }
 
-    /// Sends one item of `bytes` to `responses`. Returns the status if the call has ended, although its stream has not.
-    fn send_item(bytes: usize, responses: &Arc<MessageQueue>) -> Option<Status> {
-        send_items(stream::iter([bytes]).chain(stream::pending()), responses).now_or_never().map(|reply| reply.status)
-    }
-
-    #[tokio::test]
-    async fn ends_if_the_last_item_was_discarded_and_no_other_is_ready() {
-        let responses = Arc::new(MessageQueue::with_budget(1 << 20, Some(Box::new(Exhausted))));
-        assert_eq!(send_item(5000, &responses), Some(Status::ResponseDiscarded));
-    }
-
     #[tokio::test]
     async fn frees_the_memory_of_an_item_that_is_too_large() {
         let responses = Arc::new(MessageQueue::new(1 << 20));
-        assert_eq!(send_item(2 << 20, &responses), Some(Status::ResponseTooLarge));
+        let reply = send_items(stream::iter([2 << 20]).chain(stream::pending()), &responses).now_or_never();
+        assert_eq!(reply.map(|reply| reply.status), Some(Status::ResponseTooLarge));
         let started = poll_fn(|cx| responses.poll_next(cx)).await.expect("the start of the response");
         assert!(Vec::from(started.expect("no error")).capacity() < 100);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_last_batch_waits_for_memory() {
-        let has_room = Arc::new(AtomicBool::new(false));
-        let responses = Arc::new(MessageQueue::with_budget(1 << 20, Some(Box::new(Limit(Arc::clone(&has_room))))));
-        let mut sending = pin!(send_items(stream::iter([BATCH_BYTES / 2]), &responses));
-        assert!(timeout(10 * RECHECK_INTERVAL, &mut sending).await.is_err(), "the stream waits");
-        has_room.store(true, Ordering::Relaxed);
-        assert_eq!(sending.await.status, Status::Ok);
-        assert_eq!(responses.take_message_bytes(), BATCH_BYTES / 2);
+    async fn a_parked_stream_needs_room_for_each_poll() {
+        let polls = Arc::new(AtomicUsize::new(1));
+        let budget = Box::new(Polls(Arc::clone(&polls)));
+        let responses = Arc::new(MessageQueue::of_responses(1 << 20, Recipient::Mute, Some(budget)));
+        let (publish, items) = futures::channel::mpsc::unbounded();
+        let mut sending = pin!(send_items(items, &responses));
+        assert!(poll!(&mut sending).is_pending());
+        publish.unbounded_send(5000).expect("the stream is open");
+        assert!(poll!(&mut sending).is_pending());
+        assert_eq!(responses.take_message_bytes(), 0, "the item stays with its producer");
+        polls.store(1, Ordering::Relaxed);
+        assert!(poll!(&mut sending).is_pending());
+        assert_eq!(responses.take_message_bytes(), 5000);
     }
 }

@@ -73,6 +73,10 @@ impl Served {
         Self { host, carrier, release, task: tokio::spawn(async move { session.serve(acceptor, pending()).await }) }
     }
 
+    fn memory(&self) -> usize {
+        self.host.accounts.memory.held()
+    }
+
     fn used(&self, resource: Resource) -> usize {
         self.host.accounts.total(resource)
     }
@@ -214,7 +218,7 @@ async fn large_messages_arrive_whole_and_release_their_memory() {
     let response = caller.call("large", "", TIMEOUT).await.expect("no panic").expect("a response");
     assert_eq!(response, vec![7; 4 * LANE_MESSAGE_BYTES_MAX]);
     settle().await;
-    assert_eq!([served.used(Resource::Memory), served.used(Resource::Calls)], [0, 0]);
+    assert_eq!([served.memory(), served.used(Resource::Calls)], [0, 0]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -329,20 +333,22 @@ async fn unread_stream_holds_bounded_memory_until_it_is_dropped() {
     let (caller, served) = connect().await;
     let items = caller.stream("endless", Vec::new()).await;
     sleep(10 * SECOND).await;
-    assert!((memory::WINDOW_BYTES..2 * memory::WINDOW_BYTES).contains(&served.used(Resource::Memory)));
+    assert!((memory::WINDOW_BYTES..2 * memory::WINDOW_BYTES).contains(&served.memory()));
     assert_eq!(caller.call("echo", "x", TIMEOUT).await.expect("no panic").expect("other calls continue"), "x");
     drop(items);
     settle().await;
-    assert_eq!([served.used(Resource::Memory), served.used(Resource::Calls)], [0, 0]);
+    assert_eq!([served.memory(), served.used(Resource::Calls)], [0, 0]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn caller_that_never_reads_a_stream_is_disconnected_after_four_stall_timeouts() {
+async fn caller_that_never_reads_a_stream_stays_while_memory_is_plentiful() {
     let (caller, served) = connect().await;
-    let _items = caller.stream("endless", Vec::new()).await;
-    let start = Instant::now();
-    served.task.await.expect("no panic");
-    assert!((120 * SECOND..=135 * SECOND).contains(&start.elapsed()), "{:?}", start.elapsed());
+    let mut items = caller.stream("endless", Vec::new()).await;
+    sleep(TIMEOUT / 2).await;
+    assert!(!served.task.is_finished());
+    for _ in 0..10_000 {
+        assert_eq!(items.next().await.expect("an item").expect("no error").len(), 1000);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -517,7 +517,7 @@ fn large_items_are_not_produced_while_earlier_ones_are_unread() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_few_large_items_wait_for_memory() {
+async fn large_items_are_produced_only_when_there_is_memory() {
     const CALLS: usize = 200;
     let together = Arc::new(Barrier::new(CALLS));
     let fetch = move |_| {
@@ -530,14 +530,15 @@ async fn only_few_large_items_wait_for_memory() {
     let config = development().with_max_message_size(256 << 10).with_max_memory_for_messages(8 << 20);
     let server = Server::builder(config.build().expect("valid")).register_streaming("fetch", fetch);
     let server = server.start().await.expect("a free port");
-    let client = slow_client(&server).await;
-    let is_discarded =
-        || server.monitor().refusals().any(|refused| refused.0 == "response_discarded" && refused.1 > 100);
-    tokio::select! {
-        _ = join_all((0..CALLS).map(|_| client.call_streaming("fetch", stream::empty()))) => {}
-        () = common::until("most items are discarded", is_discarded) => {}
+    let client = raw_client(&server).await;
+    let fetch = async |_| {
+        let item = client.call_streaming("fetch", stream::empty()).await?.next().await.expect("a result")?;
+        Ok::<_, RpcError>((item.len(), server.monitor().load().memory_for_messages))
+    };
+    for result in join_all((0..CALLS).map(fetch)).await {
+        let (bytes, memory) = result.expect("an item");
+        assert!(bytes == LARGE && memory <= 8 << 20, "{bytes} bytes, with {memory} in use");
     }
-    assert!(is_discarded());
 }
 
 #[test]
@@ -577,7 +578,7 @@ fn last_batches_do_not_wait_forever_for_the_memory_of_other_streams() {
     });
 }
 
-/// Lets streams respond with an item of `item_bytes`, which fits only after one of them has ended.
+/// Lets streams respond with an item of `item_bytes`, while their requests take all memory.
 async fn respond_while_unread_requests_fill_the_memory(item_bytes: usize) {
     const CALLS: usize = 10;
     const REQUEST_BYTES: usize = 90_000;
@@ -611,17 +612,12 @@ async fn respond_while_unread_requests_fill_the_memory(item_bytes: usize) {
         // The memory in use does not show this: data counts twice for a moment when it moves from QUIC to its request.
         let have_arrived = || server.monitor().total_request_bytes() == (CALLS * REQUEST_BYTES) as u64;
         common::until("the requests fill the memory", have_arrived).await;
-        let filled_at = Instant::now();
         filled.wait().await;
-        filled_at
     };
     let calls = timeout(Duration::from_secs(30), join_all((0..CALLS).map(|_| call())));
-    let (items, filled_at) = join(calls, fill).await;
-    assert!(filled_at.elapsed() >= STALL_TIMEOUT, "the items wait first");
-    let errors: Vec<_> = items.expect("all calls end").into_iter().filter_map(Result::err).collect();
-    assert!(!errors.is_empty(), "no item fits while all streams are open");
-    for error in errors {
-        assert_eq!((error.kind(), error.executed()), (ErrorKind::Overloaded, Executed::Yes), "{error}");
+    let (items, ()) = join(calls, fill).await;
+    for item in items.expect("all calls end") {
+        assert_eq!(item.expect("an item").len(), item_bytes);
     }
 }
 

@@ -166,7 +166,7 @@ impl Driver {
             if needs_sign_of_life {
                 let _ = mux.ping();
             }
-            (mux.peer, mux.pongs, mux.unread(), mux.stream_bytes_received())
+            (mux.peer, mux.pongs, mux.unread_memory(), mux.stream_bytes_received())
         });
         if let Some(peer) = peer.filter(|peer| peer.idle_timeout_ms > 0) {
             self.timers.idle_timeout = self.timers.idle_timeout.min(Duration::from_millis(peer.idle_timeout_ms));

@@ -44,10 +44,7 @@ use super::{
     Connected, Path, Stream,
     byte_stream::Socket,
     errors::lost,
-    windows::{
-        CONNECTION_WINDOW_BYTES, REQUESTS_WINDOW_BYTES, RESPONSE_STREAMS_MAX, STREAM_WINDOW_BYTES,
-        response_streams_of_client, windows,
-    },
+    windows::{RESPONSE_STREAMS_MAX, STREAM_WINDOW_BYTES, Windows, response_streams_of_client},
 };
 use crate::{Carrier, RpcError, config::ConnectionSettings, proto::CloseCode, sys::runtime::Instant, target::PeerKey};
 use driver::Driver;
@@ -84,11 +81,11 @@ pub(crate) fn start(socket: Socket, peer: RemoteEnd, role: Role, settings: &Conn
     let (is_server, windows, streams_max) = match role {
         Role::Client => {
             let streams_max = if settings.is_duplex { settings.quic_streams_max() } else { 0 };
-            (false, windows(settings, CONNECTION_WINDOW_BYTES), [streams_max, RESPONSE_STREAMS_MAX])
+            (false, Windows::of_client(settings), [streams_max, RESPONSE_STREAMS_MAX])
         }
         Role::Server { streams_max } => {
             let responses_max = response_streams_of_client(settings.is_duplex, streams_max);
-            (true, windows(settings, REQUESTS_WINDOW_BYTES), [streams_max, responses_max])
+            (true, Windows::of_server(settings), [streams_max, responses_max])
         }
     };
     let own = Parameters {
@@ -193,7 +190,7 @@ impl Connection {
     }
 
     pub(super) fn unread_bytes(&self) -> usize {
-        Some(self.shared.with(|mux| mux.unread())).filter(|bytes| *bytes >= UNCOUNTED_BYTES).unwrap_or(0)
+        Some(self.shared.with(|mux| mux.unread_memory())).filter(|bytes| *bytes >= UNCOUNTED_BYTES).unwrap_or(0)
     }
 
     pub(super) fn take_certificates(&self) -> Vec<Vec<u8>> {

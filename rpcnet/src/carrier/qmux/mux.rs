@@ -87,6 +87,12 @@ impl Mux {
         self.unread + self.records.buffered()
     }
 
+    /// Returns the memory of the unread bytes, and of the streams that wait to be accepted.
+    pub(super) fn unread_memory(&self) -> usize {
+        let unaccepted = self.incoming[BIDIRECTIONAL].used - self.accepted[BIDIRECTIONAL];
+        self.unread() + unaccepted as usize * UNACCEPTED_STREAM_BYTES
+    }
+
     pub(super) fn check_open(&self) -> Result<(), RpcError> {
         self.end.clone().map_or(Ok(()), Err)
     }
@@ -289,3 +295,6 @@ pub(super) fn register(slot: &mut Option<Waker>, cx: &Context<'_>) {
 
 /// The number of unsent bytes at which the sender of a stream waits. It is more than a batch.
 const QUEUED_BYTES_MAX: usize = 256 * 1024;
+
+/// The memory of a stream without data, with its share of the map's nodes.
+const UNACCEPTED_STREAM_BYTES: usize = 2 * size_of::<Stream>();

@@ -31,7 +31,7 @@ use crate::{
     carrier::{
         Connected,
         tls::{self, VerificationLog},
-        windows::{CONNECTION_WINDOW_BYTES, windows},
+        windows::Windows,
     },
     certificates::check_server_name,
     config::ClientSettings,
@@ -107,13 +107,13 @@ impl Endpoint {
         let connection = &config.settings().connection;
         let (tls, log) = tls::client_tls(config, ALPN)?;
         let (io, socket, controllers) = socket.open(connection).map_err(no_socket)?;
-        let windows = windows(connection, CONNECTION_WINDOW_BYTES);
+        let windows = Windows::of_client(connection);
         // Servers open bidirectional streams only for their own calls. Any later connection from a fixed port may
         // offer to serve such calls.
         let may_serve = connection.is_duplex || has_fixed_port(config.settings());
         let streams_max = if may_serve { connection.quic_streams_max() } else { 0 };
         let limits = settings::limits(connection, config.settings().connect_timeout, windows)?;
-        let (frame_observer, packet_filter) = observe(windows);
+        let (frame_observer, packet_filter) = observe(windows, None);
         let records_certificates = connection.age_max.is_some() || may_serve;
         let source = LastSource::default();
         let foreign_resets = Some(ForeignResets::new(source.clone()));

@@ -11,7 +11,6 @@ use super::{
     events::Recorder,
     reset,
     settings::{self, MtuByPath},
-    stream_limits::LimitsByAddress,
     udp::{ServerRole, SocketHandle, Steering},
     workarounds::{CertificateAlerts, observe},
 };
@@ -19,7 +18,7 @@ use crate::{
     RpcError, ServerConfig,
     carrier::{
         Connected, tls,
-        windows::{REQUESTS_WINDOW_BYTES, windows},
+        windows::{Windows, response_streams_of_client},
     },
     proto::ALPN,
     sys::port::{self, not_bound},
@@ -54,17 +53,14 @@ impl Listener {
         let ids = socket.connection_ids();
         let reset_secret = reset::secret(config, socket.local_addr().map_err(no_socket)?);
         let (io, socket, controllers) = socket.open(connection).map_err(no_socket)?;
-        let windows = windows(connection, REQUESTS_WINDOW_BYTES);
-        let limits = LimitsByAddress {
-            limits: settings::limits(connection, server.handshake_timeout, windows)?,
-            streams_max: connection.quic_streams_max(),
-            is_duplex: connection.is_duplex,
-            accounts: Arc::clone(&admission.accounts),
-        };
+        let windows = Windows::of_server(connection);
+        let response_streams = response_streams_of_client(connection.is_duplex, connection.quic_streams_max());
+        let limits = settings::limits(connection, server.handshake_timeout, windows)?;
+        let limits = limits.with_max_open_remote_unidirectional_streams(response_streams).map_err(refused)?;
         if connection.is_duplex {
             socket.read_refusals();
         }
-        let (frame_observer, packet_filter) = observe(windows);
+        let (frame_observer, packet_filter) = observe(windows, Some(Arc::clone(&admission.accounts)));
         let admission = admission.for_another_endpoint();
         let recorder = Recorder {
             idle_timeout: connection.idle_timeout,

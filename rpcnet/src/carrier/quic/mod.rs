@@ -22,7 +22,6 @@ mod settings;
 #[cfg(feature = "simulation")]
 mod simulated;
 mod socket;
-mod stream_limits;
 #[cfg(test)]
 mod tests;
 mod udp;

@@ -75,6 +75,7 @@ section! { "server", ServerConfig, ServerConfigBuilder, [
     ("max_concurrent_calls", |builder, value| Ok(builder.with_max_concurrent_calls(value.parse()?))),
     ("max_connections", |builder, value| Ok(builder.with_max_connections(value.parse()?))),
     ("max_concurrent_handshakes", |builder, value| Ok(builder.with_max_concurrent_handshakes(value.parse()?))),
+    ("memory_budget", |builder, value| Ok(builder.with_memory_budget(value.bytes()?))),
     ("max_memory_for_messages", |builder, value| Ok(builder.with_max_memory_for_messages(value.bytes()?))),
     ("max_memory_per_connection", |builder, value| Ok(builder.with_max_memory_per_connection(value.bytes()?))),
 ]}

@@ -7,7 +7,7 @@ use crate::{
     RpcError,
     channel::StreamMeter,
     dispatch::Host,
-    limits::{MemoryReservation, Purpose, Share},
+    limits::{MemoryReservation, Share, Until, Use, WhenFull},
 };
 
 /// A guard that counts a streaming call and its messages. It keeps the session open, so that the server can stop it.
@@ -30,10 +30,18 @@ impl StreamMeter for MeteredStream {
         if bytes > bytes_max {
             return Err(RpcError::request_too_large(bytes, bytes_max));
         }
-        let mut memory = MemoryReservation::of_server(&self.share, 0);
-        memory.add_received(bytes + queued, Purpose::Existing)?;
+        let mut memory = MemoryReservation::new(&self.share, Until::Processed);
+        match self.share.limits().when_full() {
+            // The caller has waited for room before it has produced the request.
+            WhenFull::Wait => memory.force(Use::Ahead, bytes + queued),
+            WhenFull::Refuse => memory.add(Use::Item, bytes + queued)?,
+        }
         self.session.count_bytes(bytes, 0);
         Ok(Box::new(memory))
+    }
+
+    fn has_room_ahead(&self) -> bool {
+        self.share.limits().when_full() == WhenFull::Refuse || self.share.has_room_ahead()
     }
 
     fn count_responses(&self, bytes: usize) {

@@ -11,20 +11,24 @@ use tokio::{
     time::Instant,
 };
 
-use super::{Arrival, Begun, CallRequest, Evidence, Gate, Host, MessageBytes, ReplyFuture, Router, Starter};
+use super::{
+    Arrival, Begun, CallRequest, DECODING_PAUSE, Evidence, Gate, Host, MessageBytes, ReplyFuture, Router, Starter,
+    no_memory,
+};
 use crate::{
     Context, Executed, Metadata, RemoteCaller, RpcError,
     call::{
-        AnyRequest, ClientMemory, Origin, Reply, Response, StreamingCall, UnaryCall, deadline_exceeded, expired_unsent,
+        AnyRequest, ClientMemory, Origin, Recipient, Reply, Response, StreamingCall, UnaryCall, deadline_exceeded,
+        expired_unsent,
     },
     channel::{LocalStream, RequestSink, ResponseReceiver, ResponseSource},
     codec::Body,
     config::InlineHandlers,
     interceptors::{Call, RunningAttempt, ended_by_interceptor},
-    limits::{CallCharge, SMALL_MESSAGE_BYTES, STREAM_BYTES, Share},
+    limits::{CallCharge, MemoryReservation, Rank, SMALL_MESSAGE_BYTES, STREAM_BYTES, Share, Until, Use, WhenFull},
     proto::{Fields, Status},
     slots::{priority_of, priority_of_stream},
-    sys::runtime::timeout_at,
+    sys::runtime::{sleep, timeout_at},
     target::NO_ADDR,
 };
 use link::{LocalLink, evicted};
@@ -63,7 +67,10 @@ impl LocalSession {
         let limits = share.limits();
         let transcoded_bytes_max = caller.and_then(|caller| caller.transcoded_bytes_max);
         let bytes_max = limits.message_bytes_max_behind_gateway(transcoded_bytes_max.unwrap_or_default());
-        let is_counted_by_gateway = transcoded_bytes_max.is_some() && limits.has_default_memory();
+        let is_counted_by_gateway = transcoded_bytes_max.is_some() && limits.when_full() == WhenFull::Wait;
+        if transcoded_bytes_max.is_none() {
+            share.set_obeys_credit();
+        }
         let mut gate =
             Gate::new(host, &share, Origin { peer, response_bytes_max: bytes_max.into(), ..Origin::default() });
         gate.request_bytes_max = bytes_max;
@@ -116,7 +123,13 @@ impl LocalSession {
         };
         let metadata = attempt.as_ref().map_or(&call.metadata, |attempt| &attempt.metadata).clone();
         let response = async {
-            let reply = self.reply_to(call, evidence, metadata, message).await?;
+            let reply = loop {
+                let reply = self.reply_to(call, evidence, metadata.clone(), message.clone()).await?;
+                if !reply.is_budget_full() || self.is_nested() {
+                    break reply;
+                }
+                sleep(DECODING_PAUSE).await;
+            };
             Response::from_frame(reply.head(0), reply.message.into_bytes())
         };
         RunningAttempt::run(attempt, response).await
@@ -129,14 +142,18 @@ impl LocalSession {
         metadata: Metadata,
         message: Bytes,
     ) -> Result<Reply, RpcError> {
+        let request_bytes = message.len() + metadata.memory_bytes();
+        let exemption = self.server.as_ref().and_then(|server| server.exempt(message.len()));
+        let reserved = match exemption {
+            None if message.len() <= self.gate.request_bytes_max => self.reserve(request_bytes, call.deadline).await?,
+            _ => None,
+        };
         let now = Instant::now();
         if call.deadline <= now {
             return Err(expired_unsent());
         }
-        let request_bytes = message.len() + metadata.memory_bytes();
-        let credit = self.server.as_ref().and_then(|server| server.credit(message.len()));
-        // A request that a gateway has counted needs no room, but must still respect the maximum size.
-        let is_covered = credit.is_some() && message.len() <= self.gate.request_bytes_max;
+        // A request that is counted needs no room, but must still respect the maximum size.
+        let is_covered = (exemption.is_some() || reserved.is_some()) && message.len() <= self.gate.request_bytes_max;
         let request = CallRequest {
             method_id: call.method_id,
             arrival: Arrival::Whole(if is_covered { 0 } else { message.len() }),
@@ -158,7 +175,7 @@ impl LocalSession {
         };
         let reply = match begun {
             Begun::Replied(reply) => reply,
-            Begun::Running(running) => self.run_as_task(running, request_bytes, call.deadline).await?,
+            Begun::Running(running) => self.run_as_task(running, request_bytes, reserved, call.deadline).await?,
         };
         if matches!(reply.status.plain(), Status::Cancelled | Status::CancelledBeforeStart) && self.is_evicted() {
             return Err(evicted());
@@ -168,14 +185,44 @@ impl LocalSession {
         Ok(reply)
     }
 
+    /// Reserves the memory of a request, if the server makes calls wait for it and may be short of it.
+    async fn reserve(&self, bytes: usize, deadline: Instant) -> Result<Option<MemoryReservation>, RpcError> {
+        let Some(Served { share, .. }) = &self.server else { return Ok(None) };
+        let is_short = || !share.accounts.memory.is_plentiful() && share.limits().when_full() == WhenFull::Wait;
+        if bytes <= SMALL_MESSAGE_BYTES || !is_short() {
+            return Ok(None);
+        }
+        let mut memory = MemoryReservation::new(share, Until::Processed);
+        if self.is_nested() {
+            memory.force(Use::of_request(bytes), bytes);
+        } else {
+            let acquired = memory.acquire(Use::of_request(bytes), bytes, Rank::NORMAL);
+            timeout_at(deadline, acquired).await.map_err(|_| expired_unsent())?;
+        }
+        Ok(Some(memory))
+    }
+
+    /// Returns whether a handler of the same server makes the call. It must not wait for memory that it may hold itself.
+    fn is_nested(&self) -> bool {
+        let caller = Context::current();
+        self.server.as_ref().zip(caller).is_some_and(|(server, caller)| caller.is_served_by(&server.host.accounts.life))
+    }
+
     /// Runs a call as a task, and waits for its reply until `deadline`.
-    async fn run_as_task(&self, call: ReplyFuture, request_bytes: usize, deadline: Instant) -> Result<Reply, RpcError> {
-        let permit = self.server.as_ref().map(|server| CallCharge::with_request(&server.share, request_bytes));
+    async fn run_as_task(
+        &self,
+        call: ReplyFuture,
+        request_bytes: usize,
+        reserved: Option<MemoryReservation>,
+        deadline: Instant,
+    ) -> Result<Reply, RpcError> {
+        let uncounted_bytes = if reserved.is_some() { 0 } else { request_bytes };
+        let permit = self.server.as_ref().map(|server| CallCharge::with_request(&server.share, uncounted_bytes));
         if let Some(server) = &self.server {
             server.link.track(call.context(), Weak::new());
         }
-        let mut task = self.gate.start_unary(call, move |reply| {
-            drop(permit);
+        let mut task = self.gate.start_unary(call, move |reply, _| {
+            drop((permit, reserved));
             reply
         });
         // The handler's task stops by itself at the deadline, unless the method is `no_cancel`.
@@ -198,7 +245,8 @@ impl LocalSession {
             Some(all) => Some(all.start(Call::streaming(call), None, call.start_deadline).await.map_err(error_of)?),
         };
         let metadata = attempt.as_ref().map_or(&call.metadata, |attempt| &attempt.metadata).clone();
-        let stream = match self.start_stream(call, evidence, metadata, first) {
+        let reserved = self.reserve(first.map_or(0, <[u8]>::len), call.start_deadline).await;
+        let stream = match reserved.and_then(|reserved| self.start_stream(call, evidence, metadata, first, reserved)) {
             Ok(stream) => stream,
             Err(refusal) => return Err(error_of(RunningAttempt::run(attempt, async { Err(refusal) }).await)),
         };
@@ -213,6 +261,7 @@ impl LocalSession {
         evidence: Option<&Evidence>,
         metadata: Metadata,
         first: Option<&[u8]>,
+        reserved: Option<MemoryReservation>,
     ) -> Result<Arc<LocalStream>, RpcError> {
         let now = Instant::now();
         let request = CallRequest {
@@ -232,8 +281,9 @@ impl LocalSession {
         let request_bytes = arguments.len() + admitted.metadata.memory_bytes();
         let permit = self.server.as_ref().map(|server| server.stream_permit(request_bytes));
         let permit = permit.transpose().map_err(refused)?;
+        drop(reserved);
         self.count_bytes(arguments.len(), 0);
-        let handler = self.gate.start_streaming(admitted, arguments, permit, |_| {});
+        let handler = self.gate.start_streaming(admitted, arguments, Recipient::Local, permit, |_| {});
         let meter = self.server.as_ref().map(|server| Box::new(MeteredStream::new(self, server)) as _);
         let stream = Arc::new(LocalStream { handler, meter });
         if let Some(server) = &self.server {
@@ -254,20 +304,25 @@ impl LocalSession {
 
 impl Served {
     /// Returns a guard that exempts a request from the server's memory while a gateway counts it.
-    fn credit(&self, request_bytes: usize) -> Option<Box<dyn Send + Sync>> {
+    fn exempt(&self, request_bytes: usize) -> Option<Box<dyn Send + Sync>> {
         /// The server counts the message and its decoded value.
         const COPIES: usize = 2;
         let is_exempt = self.is_counted_by_gateway && request_bytes > SMALL_MESSAGE_BYTES;
-        is_exempt.then(|| Arc::clone(&self.share).credit(COPIES * request_bytes))
+        is_exempt.then(|| Arc::clone(&self.share).exempt(COPIES * request_bytes))
     }
 
     /// Counts a streaming call and its memory, or returns the reply that refuses it.
     fn stream_permit(&self, request_bytes: usize) -> Result<CallCharge, Reply> {
         let mut permit = CallCharge::new(&self.share, true);
-        match permit.memory.add(STREAM_BYTES + request_bytes) {
-            Ok(()) => Ok(permit),
-            Err(_) => Err(Reply::status(self.share.refuse_for_memory(), "")),
+        let usage = Use::of_request(request_bytes);
+        match self.share.limits().when_full() {
+            WhenFull::Wait if request_bytes <= SMALL_MESSAGE_BYTES => {}
+            WhenFull::Wait => permit.memory.force(usage, request_bytes),
+            WhenFull::Refuse => {
+                permit.memory.add(usage, STREAM_BYTES + request_bytes).map_err(|_| no_memory(&self.share))?;
+            }
         }
+        Ok(permit)
     }
 }
 

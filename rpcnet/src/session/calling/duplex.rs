@@ -29,8 +29,8 @@ pub(crate) enum Direction {
 
 /// The state that a calling half needs if the peer makes calls, too.
 pub(super) struct Duplex {
-    /// The end of this stream tells the peer that this half is done. `None` if the sender of demands for slots has the
-    /// stream, and ends it.
+    /// The end of this stream tells the peer that this half is done. `None` if a task writes to the stream, and ends
+    /// it.
     pub(super) control: Option<SendStream>,
     /// The parts for the serving half, until it is started.
     pub(super) incoming: Option<(Connected, Option<PeerIdentity>)>,
@@ -61,7 +61,7 @@ impl Connection {
     }
 
     /// Returns whether the current task makes a callback.
-    pub(super) fn is_callback(&self) -> bool {
+    pub(crate) fn is_callback(&self) -> bool {
         self.duplex.is_some() && Context::current().is_some_and(|call| call.is_from(&self.shared.carrier))
     }
 
@@ -97,7 +97,8 @@ impl ResponseMemory {
 
     pub(super) fn resize(&mut self, bytes: usize) -> Result<(), RpcError> {
         if self.budget.as_mut().is_some_and(|budget| !budget.resize(bytes)) {
-            let message = "response discarded: this client has used up its share of `with_max_memory_for_messages`";
+            let message = "response discarded: this client has used up its share of `with_max_memory_for_messages` or \
+                           `with_memory_budget`";
             return Err(RpcError::new(ErrorKind::Overloaded, Executed::Maybe, message));
         }
         self.bytes = bytes;

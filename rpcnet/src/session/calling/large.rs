@@ -1,4 +1,4 @@
-//! Makes unary calls whose request is too large for a lane, each on its own stream.
+//! Makes unary calls whose request is too large for a lane or waits for memory, each on its own stream.
 
 use bytes::Bytes;
 
@@ -6,14 +6,20 @@ use super::{CallPermit, Connection, ResponseFuture, duplex::ResponseMemory, stre
 use crate::{
     Executed, RpcError,
     call::{Response, UnaryCall, deadline_exceeded, expired_unsent},
-    carrier::{FrameReceiver, Stream},
+    carrier::{FrameReceiver, SendStream},
     codec::compress,
     error::executed_by,
-    proto::{Fields, FrameKind, ResponseHead, StreamKind},
+    proto::{Fields, Flow, Frame, FrameKind, ProtocolError, ResponseHead, StreamKind},
     sys::runtime::{Instant, timeout_at},
 };
 
 impl Connection {
+    /// Returns whether a call that has failed with `error` can be repeated to wait for memory. A director of 0.2.2 passes
+    /// the refusal of a worker on, but cannot let calls wait.
+    pub fn can_wait_after(&self, error: &RpcError) -> bool {
+        error.is_budget_full() && error.executed() == Executed::No && self.shared.credit.limits_requests()
+    }
+
     pub(super) fn submit_large<'a>(
         &'a self,
         permit: CallPermit<'a>,
@@ -34,24 +40,45 @@ impl Connection {
     ///
     /// If the future is dropped, the stream is reset, which cancels the call on the server.
     async fn call_large(&self, call: &UnaryCall, fields: Fields, message: Bytes) -> Result<Response, RpcError> {
+        let flow = self.shared.credit.flow_of_request(message.len(), call.waits_for_memory());
         let (message, compression) = compress(message, self.shared.compression);
-        let fields = Fields { compression, ..fields };
+        let fields = Fields { compression, flow, ..fields };
         let _permit =
             self.unless_closed(call.deadline, self.unless_callback(self.stream_permits.large_call())).await??;
         let stream = self.open_stream(call.deadline).await?;
         let packets_sent = self.shared.carrier.path().sent();
         let time_left_ms = call.time_left_ms(Instant::now()).ok_or_else(expired_unsent)?;
         let head = stream_head(StreamKind::Call, time_left_ms, call.method_id, fields);
-        let exchange = self.exchange(stream, head.freeze(), message);
-        let response = timeout_at(call.deadline, exchange).await.map_err(|_| deadline_exceeded(Executed::Maybe))?;
+        let (receive, mut send) = stream;
+        let mut frames = FrameReceiver::opened(receive);
+        let mut executed = Executed::Maybe;
+        let exchange = async {
+            send.send(head.freeze()).await?;
+            if matches!(flow, Flow::Waiting(_)) {
+                // The handler cannot run without its request.
+                executed = Executed::No;
+                if let Some(refusal) = read_permission(&mut frames).await? {
+                    return self.read_message(refusal, &mut frames).await;
+                }
+                executed = Executed::Maybe;
+            }
+            self.exchange(&mut frames, send, message).await
+        };
+        let response =
+            timeout_at(call.deadline, exchange).await.unwrap_or_else(|_| Err(deadline_exceeded(Executed::Maybe)));
+        let response =
+            response.map_err(|error| if executed == Executed::No { error.with_executed(executed) } else { error });
         response.map_err(|error| self.explain(error, Some(packets_sent)))
     }
 
-    async fn exchange(&self, (receive, mut send): Stream, head: Bytes, message: Bytes) -> Result<Response, RpcError> {
-        let mut frames = FrameReceiver::opened(receive);
-        send.send(head).await?;
+    async fn exchange(
+        &self,
+        frames: &mut FrameReceiver,
+        mut send: SendStream,
+        message: Bytes,
+    ) -> Result<Response, RpcError> {
         let (response, sent_all) = {
-            let reading = self.read_response(&mut frames);
+            let reading = async { self.read_message(read_head(frames).await?, frames).await };
             tokio::pin!(reading);
             // The response may arrive before the whole request was sent. If the server rejects the call after reading
             // its header, it stops reading, and sending fails.
@@ -70,9 +97,8 @@ impl Connection {
         Ok(response)
     }
 
-    async fn read_response(&self, frames: &mut FrameReceiver) -> Result<Response, RpcError> {
+    async fn read_message(&self, head: ResponseHead, frames: &mut FrameReceiver) -> Result<Response, RpcError> {
         let bytes_max = self.shared.response_bytes_max;
-        let head = read_head(frames).await?;
         let mut memory = ResponseMemory::new(self.shared.share.as_ref());
         let message = frames
             .message(bytes_max, |bytes| memory.add(bytes))
@@ -84,4 +110,13 @@ impl Connection {
 
 pub(super) async fn read_head(frames: &mut FrameReceiver) -> Result<ResponseHead, RpcError> {
     Ok(ResponseHead::read(frames.payload_of(FrameKind::Response).await?)?.0)
+}
+
+/// Waits until the server has memory for the request. Returns the head of its response if it refuses the call instead.
+async fn read_permission(frames: &mut FrameReceiver) -> Result<Option<ResponseHead>, RpcError> {
+    match frames.next().await?.ok_or(ProtocolError::Truncated)? {
+        Frame { kind: FrameKind::Continue, .. } => Ok(None),
+        Frame { kind: FrameKind::Response, payload } => Ok(Some(ResponseHead::read(payload)?.0)),
+        Frame { kind, .. } => Err(kind.unexpected()),
+    }
 }

@@ -3,9 +3,11 @@
 //! A call takes one of the [`permits`]. A small [`unary`] call then shares a [`lane`] with others, while [`large`] and
 //! [`streaming`] calls get a stream of their own. The background [`tasks`] receive large [`responses`] and check the
 //! [`liveness`] of the peer, which [`health`] reports. [`duplex`] has the rules for a peer that makes calls, too.
-//! Calls for which the server has no slot wait for their [`admission`].
+//! Calls for which the server has no slot wait for their [`admission`], and streams have their [`credit`].
 
 mod admission;
+mod control;
+mod credit;
 mod duplex;
 mod health;
 mod lane;
@@ -50,6 +52,7 @@ use crate::{
     target::Link,
 };
 use admission::Pools;
+use credit::Credit;
 use duplex::Duplex;
 use lane::LanePool;
 use responses::WaitingStreams;
@@ -93,6 +96,7 @@ struct Shared {
     /// The compression of large messages that both sides support.
     compression: Compression,
     waiting: WaitingStreams,
+    credit: Credit,
     /// The account for the peer's responses, if it is a client.
     share: Option<Arc<dyn ClientMemory>>,
     /// Set when the carrier is closed.

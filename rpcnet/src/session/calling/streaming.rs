@@ -13,7 +13,7 @@ use crate::{
     call::{Phase, StreamingCall, expired_unsent, owner::StreamOwner},
     channel::{RequestSink, ResponseReceiver, ResponseSource, StreamConnection, StreamHealth},
     interceptors::{Call, ended_by_interceptor},
-    proto::{Status, StreamKind, put_message},
+    proto::{Fields, Status, StreamKind},
     reflection::internal::Check,
     sys::runtime::Instant,
 };
@@ -114,11 +114,8 @@ impl Connection {
         call.timeline.sent();
         let time_left_ms = call.time_left_ms().ok_or_else(expired_unsent)?;
         let encoding = fields.encoding;
-        let head = stream_head(StreamKind::Streaming, time_left_ms, call.method_id, fields);
-        let mut head = Vec::from(head);
-        if let Some(first) = first {
-            put_message(&mut head, first);
-        }
+        let (credit, flow) = self.shared.credit.of_responses(send.id(), self.shared.share.as_ref());
+        let head = stream_head(StreamKind::Streaming, time_left_ms, call.method_id, Fields { flow, ..fields });
         let packets_sent = self.shared.carrier.path().sent();
         let memory = ResponseMemory::new(self.shared.share.as_ref());
         if let Some(lease) = &mut lease {
@@ -133,11 +130,12 @@ impl Connection {
             lease,
             _permit: permit,
         };
-        let source = ResponseSource::Stream { stream: receive, connection: Box::new(guard) };
+        let source =
+            ResponseSource::Stream { stream: receive, credit: credit.map(Box::new), connection: Box::new(guard) };
         let receiver = ResponseReceiver::new(source, self.shared.response_bytes_max).with_attempt(attempt);
         let sink = RequestSink::on_stream(
-            send,
-            head,
+            (send, self.shared.credit.of_requests(call, self.shared.carrier.send_buffer_bytes())),
+            (head.into(), first),
             encoding,
             self.request_bytes_max,
             Arc::clone(&self.stream_permits.undelivered),

@@ -17,6 +17,8 @@ use parking_lot::Mutex;
 use super::{
     CallPermits, Connection, ConnectionHealth, LoadReports, Shared,
     admission::Pools,
+    control,
+    credit::Credit,
     duplex::{Direction, Duplex, NESTED_CALLS},
     lane::{Driver, Lane, LanePool, PooledLane, lane_count},
     liveness::Liveness,
@@ -25,12 +27,9 @@ use super::{
 };
 use crate::{
     ErrorKind, Executed, RpcError,
-    carrier::{self, Connected, FrameReceiver, SendStream},
+    carrier::{self, Connected, FrameReceiver, SendStream, Windows, credit::Credits},
     config::{ClientSettings, ConnectionSettings, Probing, QueueLimits},
-    proto::{
-        CloseCode, Compression, Frame, FrameKind, GoAway, Hello, LoginResult, Outlooks, ProtocolError, StreamKind,
-        VERSION, read_schemas,
-    },
+    proto::{CloseCode, Compression, FrameKind, Hello, LoginResult, Outlooks, StreamKind, VERSION, read_schemas},
     reflection::internal::ServerSchemas,
     sys::{
         Latch,
@@ -48,6 +47,7 @@ pub(crate) struct CallingSettings {
     queue: QueueLimits,
     probing: Probing,
     tolerated_silence: Duration,
+    windows: Windows,
 }
 
 impl CallingSettings {
@@ -60,6 +60,7 @@ impl CallingSettings {
             queue: settings.queue,
             probing: settings.probing,
             tolerated_silence: settings.connection.tolerated_silence,
+            windows: Windows::for_responses(&settings.connection),
         }
     }
 
@@ -77,6 +78,7 @@ impl CallingSettings {
             queue: QueueLimits::default(),
             probing: Probing::Adaptive { keep_alive },
             tolerated_silence: connection.tolerated_silence,
+            windows: Windows::for_responses(connection),
         }
     }
 }
@@ -111,15 +113,13 @@ impl Connection {
             true => Outlooks::read(&control.payload_of(FrameKind::Outlook).await?)?,
             false => Outlooks::default(),
         };
-        if !is_duplex && pools.is_none() {
+        let has_frames = pools.is_some() || hello.obeys_credit();
+        if !is_duplex && !has_frames {
             // The hello is the client's only frame on this stream. Ending it saves the server a buffer.
             send.finish()?;
         }
         let dropped = Arc::new(Latch::default());
-        let (borrowing, send) = match pools.clone() {
-            Some(pools) => (Some((pools, send)), None),
-            None => (None, Some(send)),
-        };
+        let (writing, send) = if has_frames { (Some(send), None) } else { (None, Some(send)) };
         let offers = pools.clone();
         let (incoming, share, runtime) = match settings.direction {
             Direction::Offered(identity) if is_duplex => {
@@ -150,12 +150,13 @@ impl Connection {
             response_bytes_max: settings.message_bytes_max,
             compression: hello.common_compression(settings.compression),
             waiting: WaitingStreams::new(),
+            credit: Credit::new(hello, settings.windows),
             share,
             ended: Latch::default(),
         });
         shared.spawn_lane(driver, &runtime);
-        let demands =
-            borrowing.map(|(pools, send)| Box::pin(pools.run(send, Arc::clone(&dropped), Arc::clone(&shared.health))));
+        let write = |send| Box::pin(control::write(send, Arc::clone(&shared), pools.clone(), Arc::clone(&dropped)));
+        let writing = writing.map(write);
         let task = Arc::clone(&shared);
         let lanes = settings.lanes;
         let lane_runtime = runtime.clone();
@@ -166,12 +167,16 @@ impl Connection {
             crate::metrics::CLIENT_CARRIER_CONNECTIONS.count(&[shared.carrier.carrier().as_str().into()]),
         );
         spawn(async move {
+            // The guard also acts if the runtime ends.
+            let _lifted = LiftCredit(Arc::clone(&task.credit.grants));
+            let silence = offers.as_ref().map(|pools| Box::pin(pools.follow_silence(&task.health)));
             let error = tokio::select! {
                 error = task.watch_liveness(probing) => error,
                 error = task.carrier.peer_gone() => error,
                 error = task.accept_responses(&mut acceptor) => error,
-                error = read_control(&mut control, &task, offers.as_deref()) => error,
-                Some(Err(error)) = OptionFuture::from(demands) => error,
+                error = control::read(&mut control, &task, offers.as_deref()) => error,
+                Some(Err(error)) = OptionFuture::from(writing) => error,
+                Some(never) = OptionFuture::from(silence) => match never {},
                 Err(error) = task.open_lanes(lanes, &lane_runtime) => error,
                 error = watch => error,
             };
@@ -201,6 +206,15 @@ impl Connection {
     }
 }
 
+/// A guard that wakes the streams which wait for credit when their connection has ended.
+struct LiftCredit(Arc<Credits>);
+
+impl Drop for LiftCredit {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
+
 /// Opens the control stream, sends this end's hello and waits for the peer's.
 async fn greet(
     carrier: &carrier::Connection,
@@ -212,6 +226,7 @@ async fn greet(
         .with_rows(true)
         .with_slots(true)
         .with_outlooks(true)
+        .with_credit(true, false)
         .with_duplex(!matches!(settings.direction, Direction::Forward))
         .with_compression(settings.compression);
     let own = if load_reports.is_enabled() { own.with_load_reports() } else { own };
@@ -303,42 +318,5 @@ impl Shared {
         // The lanes are closed after the connection. No more packets are sent then, so the lanes can tell which
         // requests were never sent.
         self.lanes.iter().for_each(|lane| lane.close(error));
-    }
-}
-
-/// Reads the control stream until the connection ends. The server sends only pongs, offers, outlooks and a go-away.
-async fn read_control(frames: &mut FrameReceiver, shared: &Shared, pools: Option<&Pools>) -> RpcError {
-    loop {
-        match frames.next().await {
-            Ok(Some(Frame { kind: FrameKind::Pong, .. })) => {}
-            Ok(Some(Frame { kind: FrameKind::GoAway, payload })) => match GoAway::read(&payload) {
-                Ok(GoAway { time_left_ms }) => {
-                    tracing::debug!(time_left_ms, "the server is shutting down");
-                    shared.permits.close();
-                }
-                Err(error) => return error.into(),
-            },
-            Ok(Some(Frame { kind: FrameKind::Offer, payload })) => match pools.map(|pools| pools.on_offer(&payload)) {
-                Some(Ok(())) => {}
-                Some(Err(error)) => return error.into(),
-                None => return FrameKind::Offer.unexpected(),
-            },
-            Ok(Some(Frame { kind: FrameKind::Outlook, payload })) => match Outlooks::read(&payload) {
-                Ok(outlooks) => {
-                    shared.health.set_outlooks(outlooks);
-                    shared.lanes.iter().for_each(Lane::wake_callers);
-                }
-                Err(error) => return error.into(),
-            },
-            Ok(Some(Frame { kind: FrameKind::Lookup, payload })) => {
-                let Some(pools) = pools else { return FrameKind::Lookup.unexpected() };
-                if let Err(error) = pools.lookups.on_answer(&payload) {
-                    return error;
-                }
-            }
-            Ok(Some(Frame { kind, .. })) => return kind.unexpected(),
-            Ok(None) => return ProtocolError::Truncated.into(),
-            Err(error) => return error,
-        }
     }
 }

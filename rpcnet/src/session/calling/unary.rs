@@ -149,7 +149,7 @@ impl Connection {
         }
         let mut scratch = Scratch::take();
         request.encode(fields.encoding, &mut scratch.bytes)?;
-        if scratch.bytes.len() > LANE_MESSAGE_BYTES_MAX {
+        if scratch.bytes.len() > LANE_MESSAGE_BYTES_MAX || call.waits_for_memory() {
             return self.submit_large(permit, call, fields, scratch.freeze());
         }
         self.check_request_size(scratch.bytes.len())?;

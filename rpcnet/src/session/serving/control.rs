@@ -1,4 +1,5 @@
-//! Serves the control stream: exchanges hello frames, answers pings, lends slots, and sends a go-away frame.
+//! Serves the control stream: exchanges hello frames, answers pings, lends slots, exchanges credit, and sends
+//! a go-away frame.
 
 use std::{future::pending, pin::pin, sync::atomic::Ordering};
 
@@ -15,8 +16,8 @@ use crate::{
     RpcError,
     carrier::{FrameReceiver, SendStream, path::PING_INTERVAL},
     lifecycle::ServerPhase,
-    limits::{RateLimiter, Refusal},
-    proto::{Frame, FrameKind, GoAway, Hello, VERSION, put_frame},
+    limits::{Charge, RateLimiter, Refusal},
+    proto::{Frame, FrameKind, GoAway, Grant, Hello, VERSION, bytes_frame, put_frame},
 };
 
 /// Serves the stream until it fails. It must stay open, because its end would end the connection.
@@ -35,6 +36,7 @@ pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send
         .with_lookups(lends_slots)
         .with_login(login.is_some())
         .with_outlooks(has_outlooks)
+        .with_credit(hello.obeys_credit(), hello.obeys_credit())
         .with_compression(host.compression)
         .with_node(host.node.load(Ordering::Relaxed))
         .put_with_schemas(if hello.wants_schemas() { host.registry.versions() } else { &[] }, &mut out);
@@ -58,12 +60,20 @@ pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send
     let mut told = false;
     let mut ended = false;
     let mut pings = RateLimiter::new(PING_INTERVAL, PING_BURST);
+    let mut allowance = None;
+    let mut is_backlogged = false;
     loop {
         if !out.is_empty() {
             send.send(out.split().freeze()).await?;
+            is_backlogged = send.unacknowledged() >= UNACKNOWLEDGED_BYTES_MAX;
         }
         tokio::select! {
-            frame = next_ping(&mut frames, &mut send, pings.next_permitted()), if !ended => match frame? {
+            // A client that does not read must not make pongs or grants accumulate.
+            () = send.acknowledged(), if is_backlogged => is_backlogged = false,
+            () = session.credits.due(), if !is_backlogged => session.credits.put_due(&mut out),
+            () = session.has_uploaded.notified(), if allowance.is_none() => allowance = grant_allowance(session, &mut out),
+            frame = next_frame(&mut frames, pings.next_permitted()), if !ended && !is_backlogged => match frame? {
+                Some(Frame { kind: FrameKind::Credit, payload }) => session.credits.on_grant(Grant::read(&payload)?),
                 Some(Frame { kind: FrameKind::Ping, payload }) => {
                     put_frame(&mut out, FrameKind::Pong, &payload);
                     pings.record();
@@ -93,7 +103,6 @@ pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send
                 told = true;
                 GoAway::new(until.map(|until| until.saturating_duration_since(Instant::now()))).put(&mut out);
             }
-            else => return pending().await,
         }
     }
 }
@@ -112,25 +121,31 @@ async fn go_away_due(session: &Session, hello: Hello) -> Option<Instant> {
     }
 }
 
-/// Reads the next frame. First waits until `earliest` if it is set, and for acknowledgements if too many bytes of
-/// earlier pongs are unacknowledged.
-async fn next_ping(
-    frames: &mut FrameReceiver,
-    send: &mut SendStream,
-    earliest: Option<Instant>,
-) -> Result<Option<Frame>, RpcError> {
+/// Lets one stream of requests at a time use a whole window without credit, if the server can afford it. This saves the
+/// next upload a round trip.
+fn grant_allowance(session: &Session, out: &mut BytesMut) -> Option<Charge> {
+    // The data stays in the carrier until it has credit.
+    let windows = session.host.windows;
+    let bytes = windows.stream.min(windows.connection / ALLOWANCE_PART) as usize;
+    let allowance = Charge::of_allowance(&session.share, bytes)?;
+    out.extend_from_slice(&bytes_frame(FrameKind::Allowance, bytes));
+    Some(allowance)
+}
+
+/// Reads the next frame. First waits until `earliest` if it is set.
+async fn next_frame(frames: &mut FrameReceiver, earliest: Option<Instant>) -> Result<Option<Frame>, RpcError> {
     if let Some(earliest) = earliest {
         sleep_until(earliest).await;
     }
-    if send.unacknowledged() >= PONGS_BYTES_MAX {
-        send.acknowledged().await;
-    }
     frames.next().await
 }
+
+/// An allowance takes at most the connection's window divided by this number.
+const ALLOWANCE_PART: u64 = 8;
 
 /// The number of pings that a client may send at once. Afterwards, the server reads one per [`PING_INTERVAL`] (compare
 /// CVE-2019-9512, HTTP/2 ping flood).
 const PING_BURST: u32 = 100;
 
-/// The maximum size in bytes of unacknowledged pongs. It is enough for a few hundred pongs.
-const PONGS_BYTES_MAX: usize = 4096;
+/// The number of unacknowledged bytes at which the stream pauses. It is enough for a few hundred pongs or grants.
+const UNACKNOWLEDGED_BYTES_MAX: usize = 4096;

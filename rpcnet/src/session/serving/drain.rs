@@ -203,7 +203,7 @@ impl Session {
 
     async fn delivered(&self) {
         // A client may send pings, but never answer one.
-        let _ = timeout(self.share.limits().stall_timeout, self.carrier.delivered()).await;
+        let _ = timeout(self.share.limits().stall_timeout(), self.carrier.delivered()).await;
     }
 
     /// When the server stops, cancels the calls in flight and waits for a grace period. Lanes cancel their own calls.

@@ -7,12 +7,15 @@
 mod control;
 mod drain;
 mod duplex;
+mod first_message;
 mod future_set;
+mod incoming;
 mod lane;
 mod lender;
 mod outlet;
 mod outlooks;
 mod own_stream;
+mod requests;
 mod responder;
 mod response_queue;
 mod streaming;
@@ -28,7 +31,7 @@ use std::{
 };
 
 use futures::future::OptionFuture;
-use tokio::time::Instant;
+use tokio::{sync::Notify, time::Instant};
 
 #[cfg(feature = "tcp")]
 pub(crate) use drain::stop_grace;
@@ -38,9 +41,13 @@ pub(crate) use duplex::Duplex;
 use crate::{
     Metadata, PeerIdentity, User,
     call::{ConnectionData, HttpRequest, Origin, Reply, time_spent::RESPONSE_MS_MAX},
-    carrier::{Acceptor, Connection},
+    carrier::{
+        Acceptor, Connection,
+        credit::{Credits, WindowPool},
+    },
     dispatch::{Arrival, CallRequest, Gate, Host, MessageBytes},
-    limits::{MemoryReservation, Refusal, Share},
+    lifecycle::CountGuard,
+    limits::{CallCharge, MemoryReservation, Refusal, Share},
     proto::{CloseCode, Compression, Hello, RequestHead},
 };
 use drain::Drain;
@@ -56,6 +63,11 @@ pub(crate) struct Session {
     /// The caller's hello frame. Empty until it has arrived.
     hello: OnceLock<Hello>,
     message_bytes: Arc<MessageBytes>,
+    credits: Arc<Credits>,
+    /// The windows of requests that stay in the carrier.
+    request_windows: Arc<WindowPool>,
+    /// Notified when the client has uploaded more than its first credit.
+    has_uploaded: Notify,
     drain: Drain,
     duplex: Option<Box<Duplex>>,
     /// The number of streams on which no request has started.
@@ -99,6 +111,9 @@ impl Session {
             has_control_stream: AtomicBool::new(false),
             hello: OnceLock::new(),
             message_bytes: host.message_bytes.get_or(MessageBytes::default),
+            credits: Arc::default(),
+            request_windows: WindowPool::new(host.windows.connection as usize),
+            has_uploaded: Notify::new(),
             drain: Drain::default(),
             duplex,
             unused_streams: AtomicUsize::new(0),
@@ -155,6 +170,9 @@ impl Session {
     /// Stores the caller's hello. There is only one, since there is only one control stream.
     fn on_hello(&self, hello: Hello) {
         let _ = self.hello.set(hello);
+        if hello.obeys_credit() {
+            self.share.set_obeys_credit();
+        }
         let origin = &self.gate.origin;
         let _ = origin.response_bytes_max.set(self.response_bytes_max());
         if let Some(duplex) = self.duplex() {
@@ -163,6 +181,15 @@ impl Session {
         if let Some(duplex) = &self.duplex {
             let _ = duplex.greeted.set(());
         }
+    }
+
+    fn obeys_credit(&self) -> bool {
+        self.hello.get().is_some_and(Hello::obeys_credit)
+    }
+
+    /// Counts a streaming call for the server's load.
+    fn count_stream(&self) -> CountGuard<'_> {
+        CountGuard::begin(&self.host.streams)
     }
 
     /// Returns the compression for large messages. Both ends support it.
@@ -216,12 +243,18 @@ impl Drop for CloseOnDrop<'_> {
     }
 }
 
-/// Reserves `bytes` for a reply. If there is no memory for it, counts it as discarded and returns its replacement.
-fn reserve_reply(memory: &mut MemoryReservation, bytes: usize, reply: Reply) -> Reply {
-    if memory.resize_for_response(bytes) {
+/// Replaces the memory of a request with `bytes` for its reply, which may have `reserved` some. If there is no memory for
+/// the reply, counts it as discarded and returns its replacement.
+fn reserve_reply(permit: &mut CallCharge, reserved: Option<MemoryReservation>, bytes: usize, reply: Reply) -> Reply {
+    if let Some(reserved) = reserved {
+        permit.memory = reserved;
+    }
+    if permit.memory.resize_for_response(bytes) {
         return reply;
     }
-    memory.share().accounts.refusals.count(Refusal::ResponseDiscarded);
+    let share = permit.memory.share();
+    share.accounts.refusals.count(Refusal::ResponseDiscarded);
+    share.log("response discarded: there is no memory for it; see ", share.limits().memory_settings());
     Reply::discarded(reply.status)
 }
 

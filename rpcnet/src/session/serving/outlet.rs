@@ -49,10 +49,10 @@ impl Outlet {
         Self(shared)
     }
 
-    /// Passes `frames` to the carrier.
-    pub(super) fn send(&self, mut frames: Bytes) -> impl Future<Output = Result<(), RpcError>> {
+    /// Passes `frames` to the carrier. Their delivery frees `memory` bytes.
+    pub(super) fn send(&self, mut frames: Bytes, memory: usize) -> impl Future<Output = Result<(), RpcError>> {
         if let Some(open) = &mut *self.0.open.lock() {
-            open.sent.add(frames.len(), frames.len());
+            open.sent.add(frames.len(), memory);
         }
         poll_fn(move |cx| match &mut *self.0.open.lock() {
             Some(open) => open.send.poll_send(&mut frames, cx),

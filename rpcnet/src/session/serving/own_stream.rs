@@ -1,22 +1,22 @@
 //! Serves a call that has a stream of its own: a [streaming](super::streaming) call, or a unary call whose request is
-//! too large for a [lane](super::lane).
+//! too large for a [lane](super::lane) or waits for memory.
 //!
 //! The client keeps its half of the stream open until it has the response, so a reset means that it cancelled the call.
 
-use std::sync::Arc;
+use std::{future::poll_fn, pin::pin, sync::Arc, task::Poll};
 
 use bytes::{Bytes, BytesMut};
-use tokio::time::Instant;
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
 
-use super::{Session, outlet::Outlet, request, reserve_reply, sleep_until_some, streaming::ServedStream};
+use super::{Session, first_message::FirstMessage, incoming, request, reserve_reply, streaming::ServedStream};
 use crate::{
-    ErrorKind, RpcError,
+    RpcError,
     carrier::{FrameReceiver, SendStream},
-    codec::{Body, decompress},
-    dispatch::{Arrival, ReplyFuture, Starter, count_late_refusal},
-    lifecycle::CountGuard,
-    limits::{CallCharge, ForwardedRequest, MemoryReservation, Purpose},
-    proto::{Compression, FrameKind, RequestHead, Status, put_frame},
+    codec::Body,
+    dispatch::{AdmittedCall, Arrival, DECODING_PAUSE, ReplyFuture, Starter, count_late_refusal, no_memory},
+    limits::{CallCharge, MemoryReservation, SMALL_MESSAGE_BYTES, STREAM_BYTES, Until, Use, WhenFull},
+    proto::{Compression, Flow, FrameKind, RequestHead, put_frame},
     service::Reply,
 };
 
@@ -38,122 +38,99 @@ pub(super) async fn serve(
     mut send: SendStream,
 ) -> Result<Option<ServedStream<'_>>, RpcError> {
     let mut head = RequestHead::read(session.first_data(frames.payload_of(FrameKind::Request)).await?)?.0;
-    let Ok(mut stream) = MemoryReservation::of_stream(&session.share) else {
-        // This does not wait for an acknowledgement. The task and the receive buffer would otherwise take memory that
-        // is not counted, for as long as the client wants.
-        let mut response = BytesMut::new();
-        Reply::status(session.share.refuse_for_memory(), "").head(head.call_id).put(&mut response, &[]);
-        put_frame(&mut response, FrameKind::Message, &[]);
-        send.send(response.freeze()).await?;
-        return send.finish().map(|()| None);
-    };
     let is_streaming = arrival.is_streaming();
-    let counted = is_streaming.then(|| CountGuard::begin(&session.host.streams));
+    if is_streaming {
+        session.grant_credit(&mut frames);
+    }
     let open = session.open_call(send.id());
     let compression =
         if is_streaming { Compression::None } else { head.fields.take_compression(session.compression()) };
-    let admitted = session.gate.admit(request(&head, arrival), Instant::now()).and_then(|admitted| {
-        let reserved = stream.add(admitted.metadata.memory_bytes());
-        reserved.map(|()| admitted).map_err(|_| Reply::status(session.share.refuse_for_memory(), ""))
-    });
+    let admitted = admit(session, &head, arrival);
     // The encoded metadata would keep a whole receive buffer allocated until the call ends.
     head.fields.metadata = Bytes::new();
-    let admitted = match admitted {
+    let (admitted, stream) = match admitted {
         Ok(admitted) => admitted,
-        Err(refusal) => return respond(session, frames, send, head.call_id, refusal).await.map(|()| None),
+        Err(refusal) => return refuse(session, frames, send, head.call_id, refusal).await.map(|()| None),
     };
+    let counted = is_streaming.then(|| session.count_stream());
     // The call counts towards the limits from here on, because a partially received message takes memory as well.
     let permit = CallCharge::new(&session.share, is_streaming);
-    let mut forwarded = admitted.route.workers.is_some().then(|| ForwardedRequest::new(&session.share));
+    let mut forwarded = MemoryReservation::new(&session.share, Until::Processed);
+    let flow = head.fields.flow;
     let read = match admitted.route.raw && is_streaming {
         // Raw handlers have no arguments, so all messages are requests.
         true => Ok((Body::default(), permit)),
-        false => read_request(session, &mut frames, permit, &mut forwarded, admitted.deadline, compression).await?,
+        false => {
+            let first = FirstMessage::new(session, &admitted, flow, compression);
+            first.read((&mut frames, &mut send), permit, &mut forwarded).await?
+        }
     };
     let (message, permit) = match read {
         Ok(read) => read,
         Err(refusal) => {
-            drop(forwarded);
+            drop((forwarded, stream));
             count_late_refusal(&session.share, &refusal);
-            return respond(session, frames, send, head.call_id, refusal).await.map(|()| None);
+            return refuse(session, frames, send, head.call_id, refusal).await.map(|()| None);
         }
     };
     // The handler shares the reservation of the stream, which includes the metadata, because it may outlive the stream.
     let stream = Arc::new(stream);
     if let Some(counted) = counted {
-        let kept = (permit, Arc::clone(&stream));
-        let handler = session.gate.start_streaming(admitted, message, kept, |context| open.start(context));
-        let send = Outlet::new(session, send, &handler.responses);
-        let frames = Box::new(frames);
-        return Ok(Some(ServedStream { session, frames, send, open, handler, _memory: stream, _counted: counted }));
+        let guards = (open, counted, stream);
+        return Ok(Some(ServedStream::start(session, (frames, send), (admitted, message, flow), permit, guards)));
     }
     let call = Starter::new(&session.gate, Instant::now()).queue_unary(admitted, message);
     open.start(call.context());
-    let CountedReply(reply, _memory) = run(session, &mut frames, call, permit, Arc::clone(&stream)).await;
+    let CountedReply(reply, memory) = run(session, &mut frames, call, permit, Arc::clone(&stream)).await;
     drop(forwarded);
-    respond(session, frames, send, head.call_id, reply).await.map(|()| None)
+    if matches!(flow, Flow::Waiting(_)) && reply.is_budget_full() {
+        sleep(DECODING_PAUSE).await;
+    }
+    let mut memory = memory.unwrap_or_else(|| MemoryReservation::new(&session.share, Until::Transferred));
+    respond(session, frames, send, head.call_id, reply, &mut memory).await.map(|()| None)
 }
 
-/// Reads the message and decompresses it, unless the deadline passes or the server stops. The inner error is a reply
-/// that refuses the call, and the outer one a failure of the stream.
-async fn read_request(
-    session: &Arc<Session>,
-    frames: &mut FrameReceiver,
-    mut permit: CallCharge,
-    forwarded: &mut Option<ForwardedRequest<'_>>,
-    deadline: Option<Instant>,
-    compression: Compression,
-) -> Result<Result<(Body, CallCharge), Reply>, RpcError> {
-    let bytes_max = session.share.limits().message_bytes_max;
-    let memory = &mut permit.memory;
-    let read = async {
-        // One byte is reserved in advance, so that the client counts as stalled if it sends nothing.
-        memory.add_received(1, Purpose::New)?;
-        let reserve = |bytes| {
-            if let Some(forwarded) = forwarded {
-                forwarded.add(bytes);
-            }
-            memory.add_received(bytes, Purpose::New)
-        };
-        frames.message(bytes_max, reserve).await
+/// Admits a call, and reserves the memory of its stream and its metadata.
+fn admit<'a>(
+    session: &'a Session,
+    head: &RequestHead,
+    arrival: Arrival,
+) -> Result<(AdmittedCall<'a>, MemoryReservation), Reply> {
+    let share = &session.share;
+    let admitted = session.gate.admit(request(head, arrival), Instant::now())?;
+    let metadata_bytes = admitted.metadata.memory_bytes();
+    let bytes = match share.limits().when_full() {
+        // The limit of calls bounds the streams, so that quiet subscriptions take nothing from messages.
+        WhenFull::Wait if metadata_bytes <= SMALL_MESSAGE_BYTES => 0,
+        WhenFull::Wait => metadata_bytes,
+        WhenFull::Refuse => STREAM_BYTES + metadata_bytes,
     };
-    let read = tokio::select! {
-        biased;
-        read = read => read,
-        () = sleep_until_some(deadline) => return Ok(Err(Reply::status(Status::Expired, ""))),
-        // The handler has not run, so the client can retry on another server.
-        () = session.host.accounts.life.stopped() => return Ok(Err(Reply::status(Status::Draining, ""))),
-    };
-    // From here on, any delay is caused by the handler, not by the client.
-    permit.memory.wait_for_server();
-    // Other clients could be refused while the request also counts as unread data.
-    session.share.release_read();
-    let read = match read.inspect(|message| session.message_bytes.add(message.len(), 0)) {
-        Ok(message) if compression != Compression::None => {
-            // The task owns the permit, so that its memory counts until it has ended.
-            let owned = Arc::clone(session);
-            let task = session.host.application.spawn(async move {
-                let reserve = |length: usize| permit.memory.add(length.saturating_sub(permit.memory.bytes()));
-                let work = || decompress(message, compression, bytes_max, reserve);
-                let message = owned.host.run_compression(&owned.share, work).await?;
-                Ok((message, permit))
-            });
-            let Ok(read) = task.await else { return Ok(Err(Reply::dropped(false))) };
-            read
-        }
-        read => read.map(|message| (message, permit)),
-    };
-    let error = match read {
-        Ok(read) => return Ok(Ok(read)),
-        Err(error) => error,
-    };
-    let status = match error.kind() {
-        ErrorKind::Overloaded => Status::Overloaded,
-        ErrorKind::MessageTooLarge => Status::RequestTooLarge,
-        ErrorKind::Serialization => Status::MalformedRequest,
-        _ => return Err(error),
-    };
-    Ok(Err(Reply::status(status, error.to_string())))
+    let mut stream = MemoryReservation::new(share, Until::Processed);
+    stream.add(Use::Stream, bytes).map_err(|_| no_memory(share))?;
+    Ok((admitted, stream))
+}
+
+/// Sends the reply to a call that does not run.
+async fn refuse(
+    session: &Session,
+    mut frames: FrameReceiver,
+    mut send: SendStream,
+    call_id: u32,
+    refusal: Reply,
+) -> Result<(), RpcError> {
+    session.stop_reading(&mut frames);
+    if let Ok(mut stream) = MemoryReservation::of_stream(&session.share) {
+        stream.set_until(Until::Transferred);
+        return respond(session, frames, send, call_id, refusal, &mut stream).await;
+    }
+    // This does not wait for an acknowledgement. The task and the receive buffer would otherwise take memory that is not
+    // counted, for as long as the client wants.
+    let refusal = refusal.bounded(session.response_bytes_max());
+    let mut response = BytesMut::new();
+    refusal.head(call_id).put(&mut response, &[]);
+    put_frame(&mut response, FrameKind::Message, refusal.message.as_slice());
+    send.send(response.freeze()).await?;
+    send.finish()
 }
 
 /// Runs the handler of a unary call, and cancels it if the client resets its half of the stream. The permit and the
@@ -168,10 +145,11 @@ async fn run(
     let compression = session.compression();
     let bytes_max = session.response_bytes_max();
     let call = call.finishing_with(move |reply| reply.bounded(bytes_max).compress(compression));
-    let mut task = session.gate.start_unary(call, move |reply| {
+    let mut task = session.gate.start_unary(call, move |reply, memory| {
         drop(stream);
         // The response counts from here on, because handlers may return faster than the session sends responses.
-        let reply = reserve_reply(&mut permit.memory, reply.message.as_slice().len(), reply);
+        let reply = reserve_reply(&mut permit, memory, reply.message.as_slice().len(), reply);
+        permit.memory.set_until(Until::Transferred);
         CountedReply(reply, Some(permit.into_memory()))
     });
     tokio::select! {
@@ -189,12 +167,14 @@ async fn respond(
     mut send: SendStream,
     call_id: u32,
     reply: Reply,
+    memory: &mut MemoryReservation,
 ) -> Result<(), RpcError> {
     let reply = reply.bounded(session.response_bytes_max());
     let mut head = BytesMut::new();
     reply.head(call_id).put(&mut head, &[]);
-    let last = send_until_last(session, &mut send, head.freeze(), reply.message.into_bytes()).await?;
-    send.message(last).await?;
+    let memory = Mutex::new(memory);
+    let last = send_until_last(session, &mut send, head.freeze(), reply.message.into_bytes(), &memory).await?;
+    unless_revoked(session, &memory, send.message(last)).await?;
     // The frame that stops the client's half then shares a write with the response.
     drop(frames);
     send.close().await;
@@ -202,15 +182,36 @@ async fn respond(
 }
 
 /// Sends a response except for the last fragment of its message, which is returned.
+///
+/// # Errors
+///
+/// Returns `Overloaded` if the client stalls while others need the `memory`.
 pub(super) async fn send_until_last(
     session: &Session,
     send: &mut SendStream,
     head: Bytes,
     message: Bytes,
+    memory: &Mutex<&mut MemoryReservation>,
 ) -> Result<Bytes, RpcError> {
     send.send(head).await?;
     let bytes = message.len();
-    let last = send.send_fragments(message, |bytes| session.share.progress.record(bytes)).await?;
+    let sending = send.send_fragments(message, |bytes| memory.lock().record_progress(bytes));
+    let last = unless_revoked(session, memory, sending).await?;
     session.message_bytes.add(0, bytes);
     Ok(last)
+}
+
+async fn unless_revoked<T>(
+    session: &Session,
+    memory: &Mutex<&mut MemoryReservation>,
+    sending: impl Future<Output = Result<T, RpcError>>,
+) -> Result<T, RpcError> {
+    let mut sending = pin!(sending);
+    poll_fn(|cx| match sending.as_mut().poll(cx) {
+        Poll::Pending if memory.lock().poll_revoked(cx).is_ready() => {
+            Poll::Ready(Err(incoming::stalled(&session.share)))
+        }
+        polled => polled,
+    })
+    .await
 }

@@ -6,13 +6,14 @@ use std::{
 };
 
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 
 use super::{Session, own_stream::send_until_last, reserve_reply, response_queue::ResponseQueue, sleep_until_some};
 use crate::{
-    Context, RpcError,
+    Context, ErrorKind, RpcError,
     carrier::SendStream,
     dispatch::ReplyFuture,
-    limits::{CallCharge, Charge, MemoryReservation, Resource, SMALL_MESSAGE_BYTES, STREAM_BYTES},
+    limits::{CallCharge, MemoryReservation, Refusal, STREAM_BYTES, Until},
     proto::{Compression, LANE_MESSAGE_BYTES_MAX, Status, response_stream_head},
     service::Reply,
 };
@@ -42,31 +43,12 @@ impl Responder {
         Self { session, queue, lane_id, call_id, permit: Some(permit), context, responded: false }
     }
 
-    /// Waits for memory for the response, runs the handler, and sends the response. A large request counts as queued
-    /// from now until the handler starts.
-    pub(super) fn start(mut self, mut call: ReplyFuture, request_bytes: usize) -> impl Future<Output = ()> + Send {
-        let is_large = request_bytes > SMALL_MESSAGE_BYTES;
-        let queued = is_large.then(|| Charge::new(&self.session.share, Resource::Queued, request_bytes));
-        async move {
-            if let Some(permit) = &mut self.permit {
-                tokio::select! {
-                    biased;
-                    () = call.reserve_response(&mut permit.memory, &self.session.gate.response_sizes) => {}
-                    // If the call is abandoned, it completes when it is polled below.
-                    _ = abandoned(&self.context) => {}
-                }
-            }
-            drop(queued);
-            self.finish(call).await;
-        }
-    }
-
     /// Runs the handler to its end, and sends the response.
     #[expect(clippy::manual_async_fn, reason = "an `async fn` would store its arguments twice in each task")]
     pub(super) fn finish(self, mut call: ReplyFuture) -> impl Future<Output = ()> + Send {
         async move {
             let reply = (&mut call).await;
-            if let Some(sending) = self.respond(call.route().id, reply) {
+            if let Some(sending) = self.respond(call.take_memory(), reply) {
                 sending.await;
             }
         }
@@ -76,19 +58,19 @@ impl Responder {
     ///
     /// Reserves memory for the response immediately, not when the returned future is polled. Many of these futures may
     /// be waiting while all threads are busy.
-    pub(super) fn respond(mut self, method_id: u64, reply: Reply) -> Option<BoxFuture<'static, ()>> {
-        let bytes_max = self.session.response_bytes_max();
-        // A larger response is refused, so later calls must not reserve memory for its full size.
-        self.session.gate.response_sizes.record(method_id, reply.message.as_slice().len().min(bytes_max));
-        let mut reply = reply.bounded(bytes_max);
+    pub(super) fn respond(
+        mut self,
+        reserved: Option<MemoryReservation>,
+        reply: Reply,
+    ) -> Option<BoxFuture<'static, ()>> {
+        let mut reply = reply.bounded(self.session.response_bytes_max());
         let bytes = reply.message.as_slice().len();
         let is_large = bytes > LANE_MESSAGE_BYTES_MAX;
         if let Some(permit) = &mut self.permit {
             // On a lane, the response is copied into a shared buffer, which doubles its size when it is full.
-            reply = reserve_reply(&mut permit.memory, if is_large { bytes } else { 2 * bytes }, reply);
-            if is_large {
-                // The client can only count as stalled once the response is being sent.
-                permit.memory.wait_for_server();
+            reply = reserve_reply(permit, reserved, if is_large { bytes } else { 2 * bytes }, reply);
+            if !is_large {
+                permit.memory.set_until(Until::Transferred);
             }
         }
         if reply.message.as_slice().len() > LANE_MESSAGE_BYTES_MAX {
@@ -107,6 +89,10 @@ impl Responder {
                     self.responded = true;
                     // The call is over, but its response takes memory until the client has acknowledged it.
                     return stream.close().await;
+                }
+                Err(error) if error.kind() == ErrorKind::Overloaded => {
+                    self.session.share.accounts.refusals.count(Refusal::ResponseDiscarded);
+                    Reply::status(Status::ResponseDiscarded, error.to_string())
                 }
                 Err(error) => {
                     tracing::debug!(%error, "sending a large response failed");
@@ -129,10 +115,15 @@ impl Responder {
         // The stream takes memory even if the compressed response is tiny. This cannot fail, because more memory is
         // already reserved for the uncompressed response.
         self.resize(reply.message.as_slice().len().max(STREAM_BYTES));
+        let mut uncounted = MemoryReservation::new(&self.session.share, Until::Processed);
+        let memory = self.permit.as_mut().map_or(&mut uncounted, |permit| &mut permit.memory);
+        // The client can only count as stalled once the response is being sent.
+        memory.set_until(Until::Transferred);
         let mut stream = self.session.carrier.open_send().await?;
         self.session.drain.used_response_stream.store(true, Ordering::Relaxed);
         let head = response_stream_head(self.lane_id, &reply.head(self.call_id));
-        let last = send_until_last(&self.session, &mut stream, head, reply.message.into_bytes()).await?;
+        let last =
+            send_until_last(&self.session, &mut stream, head, reply.message.into_bytes(), &Mutex::new(memory)).await?;
         // The client may reuse the id and start another call as soon as it has received the end of the response.
         self.queue.free(self.call_id);
         let memory = self.permit.take().map(CallCharge::into_memory);
@@ -150,7 +141,9 @@ impl Responder {
 
     /// Sends an error instead of the handler's response, and releases the memory that was reserved for that response.
     fn fail(&mut self, reply: &Reply) {
-        self.resize(reply.message.as_slice().len());
+        if let Some(permit) = &mut self.permit {
+            permit.memory.release();
+        }
         self.push(reply);
     }
 

@@ -1,48 +1,90 @@
 //! Serves a streaming call: moves messages between its stream and its handler.
 //!
 //! The handler runs as a task of the application runtime, and is connected only to two queues. The session moves
-//! messages between the queues and the stream.
+//! messages between the queues and the stream: [`requests`] in one direction, and this file in the other.
 
 use std::{
-    convert::Infallible,
-    future::{pending, poll_fn},
-    mem,
-    pin::pin,
-    sync::Arc,
+    future::poll_fn,
+    sync::{Arc, Weak},
 };
 
-use futures::poll;
-use tokio::time::timeout;
+use futures::future::OptionFuture;
 
-use super::{Session, drain::StreamRegistration, outlet::Outlet};
+use super::{Session, drain::StreamRegistration, incoming, outlet::Outlet, requests};
 use crate::{
-    ErrorKind, Executed, RpcError,
-    call::{BUDGET_STEP_BYTES, ByteBudget, MessageQueue, StreamingHandler, call_cancelled},
-    carrier::FrameReceiver,
-    codec::copy_if_small,
-    dispatch::QUEUE_BYTES_MAX,
+    ErrorKind, Executed, MethodKind, RpcError,
+    call::{BUDGET_STEP_BYTES, MessageQueue, Part, Recipient, StreamingHandler, call_cancelled},
+    carrier::{FrameReceiver, SendStream, credit::Subscription},
+    codec::Body,
+    dispatch::{AdmittedCall, QUEUE_BYTES_MAX},
     lifecycle::CountGuard,
-    limits::{MemoryReservation, Purpose, Share, StreamBudget, out_of_memory},
+    limits::{CallCharge, MemoryReservation, Until, Use},
+    proto::Flow,
 };
 
 /// A streaming call whose handler has started.
 pub(super) struct ServedStream<'a> {
-    pub(super) session: &'a Session,
-    pub(super) frames: Box<FrameReceiver>,
-    pub(super) send: Outlet,
-    pub(super) open: StreamRegistration<'a>,
-    pub(super) handler: StreamingHandler,
-    pub(super) _memory: Arc<MemoryReservation>,
-    pub(super) _counted: CountGuard<'a>,
+    session: &'a Session,
+    frames: Box<FrameReceiver>,
+    send: Outlet,
+    open: StreamRegistration<'a>,
+    handler: StreamingHandler,
+    /// Whether the client may wait for a single response after its last request.
+    reports_progress: bool,
+    _credit: Option<Subscription>,
+    _memory: Arc<MemoryReservation>,
+    _counted: CountGuard<'a>,
+}
+
+impl<'a> ServedStream<'a> {
+    /// Starts the handler of a call whose arguments have arrived.
+    pub(super) fn start(
+        session: &'a Session,
+        (frames, send): (FrameReceiver, SendStream),
+        (admitted, arguments, flow): (AdmittedCall<'_>, Body, Flow),
+        permit: CallCharge,
+        (open, counted, memory): (StreamRegistration<'a>, CountGuard<'a>, Arc<MemoryReservation>),
+    ) -> Self {
+        let obeys_credit = session.obeys_credit();
+        let recipient = match flow {
+            _ if !obeys_credit => Recipient::Mute,
+            Flow::Credit(bytes) => Recipient::Remote { limit: Some(bytes.into()) },
+            _ => Recipient::Remote { limit: None },
+        };
+        let route = admitted.route;
+        let reports_progress = obeys_credit && (route.raw || route.kind == MethodKind::ClientStreaming);
+        let kept = (permit, Arc::clone(&memory));
+        let handler = session.gate.start_streaming(admitted, arguments, recipient, kept, |context| open.start(context));
+        handler.responses.buffer_beyond_credit(session.carrier.send_buffer_bytes() + 2 * QUEUE_BYTES_MAX);
+        let responses: Weak<MessageQueue> = Arc::downgrade(&handler.responses);
+        let credit = obeys_credit.then(|| session.credits.subscribe(send.id(), responses)).flatten();
+        let send = Outlet::new(session, send, &handler.responses);
+        let frames = Box::new(frames);
+        Self {
+            session,
+            frames,
+            send,
+            open,
+            handler,
+            reports_progress,
+            _credit: credit,
+            _memory: memory,
+            _counted: counted,
+        }
+    }
 }
 
 /// Moves messages in both directions until the call ends.
 pub(super) async fn serve(call: ServedStream<'_>) -> Result<(), RpcError> {
-    let ServedStream { session, mut frames, send, open, ref handler, .. } = call;
+    let ServedStream { session, mut frames, send, open, ref handler, reports_progress, .. } = call;
     handler.context.expect_resumption(true);
+    let (stream, _) = frames.position();
+    let reports = reports_progress.then(|| Box::pin(requests::report_progress(session, stream, &handler.requests)));
     let (was_stopped, error) = tokio::select! {
+        biased;
         sent = send_responses(session, &send, &handler.responses) => match sent {
             Ok(()) => {
+                session.stop_reading(&mut frames);
                 drop(frames);
                 // A shutdown must wait until the client has acknowledged the complete response.
                 send.close().await;
@@ -50,11 +92,16 @@ pub(super) async fn serve(call: ServedStream<'_>) -> Result<(), RpcError> {
             }
             Err(error) => (error.kind() == ErrorKind::Truncated, error),
         },
-        Err(error) = receive_requests(session, &mut frames, handler) => (false, error),
+        Err(error) = requests::receive(session, &mut frames, handler) => (false, error),
+        () = poll_fn(|cx| handler.responses.poll_revoked(cx)) => (false, incoming::stalled(&session.share)),
+        Some(never) = OptionFuture::from(reports) => match never {},
     };
     // A client that cancels resets its half of the stream and stops reading the other one. Either may be noticed first.
     let was_reset = frames.was_reset();
     let in_transit = handler.responses.in_transit();
+    if !was_reset {
+        session.stop_reading(&mut frames);
+    }
     drop(frames);
     let was_cancelled = was_reset || was_stopped;
     // After a go-away, a client may cancel a stream in order to move it.
@@ -63,168 +110,39 @@ pub(super) async fn serve(call: ServedStream<'_>) -> Result<(), RpcError> {
     drop(open);
     // The client may still read, for example if only its stream of requests has failed. So the stream is reset only
     // when the sent responses have arrived, if there is memory for them: see `quic::workarounds`.
-    let mut budget = StreamBudget::new(&session.share);
-    if was_reset && budget.resize(in_transit) {
-        poll_fn(|cx| send.poll_acknowledged(cx)).await;
+    let mut memory = MemoryReservation::new(&session.share, Until::Transferred);
+    if was_reset && memory.resize(Use::of_response(in_transit), in_transit) {
+        tokio::select! {
+            () = poll_fn(|cx| send.poll_acknowledged(cx)) => {}
+            () = poll_fn(|cx| memory.poll_revoked(cx)) => {}
+        }
     }
     Err(error)
 }
 
 /// Sends the handler's responses until the last one.
 async fn send_responses(session: &Session, send: &Outlet, responses: &MessageQueue) -> Result<(), RpcError> {
-    let delivered = |before: usize, in_transit: usize| {
-        session.share.progress.record(before.saturating_sub(in_transit));
-        responses.set_in_transit(in_transit);
-    };
     loop {
         let next = poll_fn(|cx| {
-            let next = responses.poll_next(cx);
-            let in_transit = responses.in_transit();
+            let next = responses.poll_part(PART_BYTES_MAX, cx);
             // While no response is ready, this also checks whether the client has acknowledged all earlier ones.
-            if next.is_pending() && in_transit >= BUDGET_STEP_BYTES && send.poll_acknowledged(cx).is_ready() {
-                delivered(in_transit, 0);
+            if next.is_pending() && responses.in_transit() >= BUDGET_STEP_BYTES && send.poll_acknowledged(cx).is_ready()
+            {
+                responses.set_in_transit(0);
             }
             next
         });
-        let Some(frames) = next.await else {
+        let Some(part) = next.await else {
             return Ok(());
         };
-        let frames = frames?;
-        send.send(frames).await?;
+        let Part { frames, memory } = part?;
+        send.send(frames, memory).await?;
         session.message_bytes.add(0, responses.take_message_bytes());
-        let in_transit = responses.in_transit();
-        if in_transit >= BUDGET_STEP_BYTES {
-            delivered(in_transit, send.held_bytes());
+        if responses.in_transit() >= BUDGET_STEP_BYTES {
+            responses.set_in_transit(send.held_bytes());
         }
     }
 }
 
-/// Passes requests to the handler until the stream fails. Returns the stream's error.
-async fn receive_requests(
-    session: &Session,
-    frames: &mut FrameReceiver,
-    handler: &StreamingHandler,
-) -> Result<Infallible, RpcError> {
-    let _remaining = RemainingRequests { share: &session.share, requests: &handler.requests };
-    // The future is boxed, because the requests of most calls end long before their responses.
-    Box::pin(read_requests(session, frames, handler)).await?;
-    // A client keeps its half of the stream open until it has the response. If it finishes its half without a reset, it
-    // still expects the response.
-    match frames.next().await? {
-        None => pending().await,
-        Some(frame) => Err(frame.kind.unexpected()),
-    }
-}
-
-/// Passes requests to the handler until their end.
-async fn read_requests(
-    session: &Session,
-    frames: &mut FrameReceiver,
-    handler: &StreamingHandler,
-) -> Result<(), RpcError> {
-    let share = &session.share;
-    let requests = &handler.requests;
-    let bytes_max = share.limits().message_bytes_max;
-    let mut reservation = MemoryReservation::new(share);
-    loop {
-        let room = tokio::select! {
-            biased;
-            room = wait_for_room(share, handler) => room,
-            error = frames.failed() => return Err(error),
-        };
-        reservation.release();
-        let read = match room {
-            Ok(()) => frames.next_message(bytes_max, |bytes| reservation.add_received(bytes, Purpose::Existing)).await,
-            Err(error) => Err(error),
-        };
-        // From here on, any delay is caused by the handler, not by the client.
-        reservation.wait_for_server();
-        match read {
-            // Small messages are copied, because the handler may keep them, and each would keep a whole packet buffer
-            // allocated.
-            Ok(Some(message)) => {
-                session.message_bytes.add(message.len(), 0);
-                requests.push_with_overhead(copy_if_small(message.into_bytes()), frames.take_skipped());
-                // A large message counts until the handler takes it. Smaller ones are bounded by the size of the queue.
-                if reservation.bytes() >= QUEUE_BYTES_MAX {
-                    let next = MemoryReservation::new(share);
-                    requests.keep_until_read(mem::replace(&mut reservation, next));
-                }
-            }
-            Ok(None) => {
-                requests.end(Ok(()));
-                return Ok(());
-            }
-            Err(error) if matches!(error.kind(), ErrorKind::MessageTooLarge | ErrorKind::Overloaded) => {
-                reservation.release();
-                requests.end(Err(error.clone()));
-                // The handler receives the error and can still send responses. Later requests are discarded, because
-                // they would otherwise take memory until the stream ends.
-                if error.kind() == ErrorKind::MessageTooLarge {
-                    frames.discard(usize::MAX).await?;
-                } else if !frames.discard(DISCARDED_BYTES_MAX).await? {
-                    share.note_out_of_memory();
-                    let reason = "call cancelled: the client continues an upload for which there was no memory";
-                    share.log(reason, "");
-                    return Err(error);
-                }
-                return pending().await;
-            }
-            Err(error) => return Err(error),
-        }
-    }
-}
-
-/// A guard that reserves memory for the requests that the handler has not read when their stream ends. The limit of
-/// streams then no longer bounds them.
-struct RemainingRequests<'a> {
-    share: &'a Arc<Share>,
-    requests: &'a MessageQueue,
-}
-
-impl Drop for RemainingRequests<'_> {
-    fn drop(&mut self) {
-        let bytes = self.requests.bytes();
-        if bytes > 0 {
-            // This releases the reservation of a large message first, so that it does not count twice.
-            self.requests.keep_until_read(());
-            self.requests.keep_until_read(MemoryReservation::of_server(self.share, bytes));
-        }
-    }
-}
-
-/// Waits until the handler has read most of its requests. Meanwhile, [`watch`](super::watch) counts the data that
-/// the carrier buffers.
-///
-/// # Errors
-///
-/// Returns `Overloaded` if there is no memory for this data.
-async fn wait_for_room(share: &Share, handler: &StreamingHandler) -> Result<(), RpcError> {
-    let mut room = pin!(handler.requests.room());
-    // If the handler has dropped its stream of requests, this is ready as well, and new requests are discarded.
-    if poll!(&mut room).is_ready() {
-        return Ok(());
-    }
-    let mut no_memory = pin!(share.unread.no_room.notified());
-    let stall_timeout = share.limits().stall_timeout;
-    loop {
-        let waited = async {
-            let room = timeout(stall_timeout, &mut room);
-            match handler.responses.is_full() {
-                // The handler may be waiting for the client to read its responses, so the client can count as stalled.
-                true => room.await.is_ok(),
-                false => share.progress.blocked_on_handler(room).await.is_ok(),
-            }
-        };
-        tokio::select! {
-            has_room = waited => if has_room {
-                return Ok(());
-            },
-            () = &mut no_memory => return Err(out_of_memory()),
-        }
-    }
-}
-
-/// The number of bytes that a client may still send on a stream after there was no memory for a request. Then the call
-/// is cancelled, because its handler may never read the error, and the client would continue at full speed.
-const DISCARDED_BYTES_MAX: usize = 16 << 20;
+/// The most that is passed to the carrier at once, so that a client's progress within a large item is noticed.
+const PART_BYTES_MAX: usize = 128 * 1024;

@@ -21,7 +21,7 @@ use crate::{
     carrier::{Acceptor, FrameReceiver, SendStream, Stream},
     dispatch::Arrival,
     lifecycle::CountGuard,
-    limits::{MemoryReservation, RateLimiter},
+    limits::{MemoryReservation, RateLimiter, STREAM_BYTES, Use, WhenFull},
     proto::{CloseCode, ProtocolError, StreamKind},
     sys::{Gather, yield_task},
 };
@@ -128,6 +128,9 @@ impl<'a> Streams<'a> {
             if let Some(earliest) = earliest {
                 Box::pin(sleep_until(earliest)).await;
             }
+            if session.credits.due_count() > UNSENT_GRANTS_MAX || session.has_many_unused_streams() {
+                Box::pin(session.until_more_streams_fit()).await;
+            }
             match acceptor.accept().await {
                 Ok(Some(stream)) => Event::Accepted(Box::new((acceptor, stream))),
                 Err(error) if error.kind() == ErrorKind::Protocol => Event::Close(violation(session, error)),
@@ -189,14 +192,14 @@ fn serve_lane(
     let mut lane = Lane::new(session, frames, send);
     async move {
         let (open, number) = session.open_lane(id, lane.response_queue())?;
-        let Ok(_memory) = (number > UNCOUNTED_LANES).then(|| MemoryReservation::of_stream(share)).transpose() else {
+        let Ok(_memory) = (number > UNCOUNTED_LANES).then(|| session.reserve_stream(Use::Lane)).transpose() else {
             share.disconnect(CloseCode::Stalled, "client disconnected: no memory left for its additional streams");
             return Ok(());
         };
         let _counted = CountGuard::begin(&session.host.lanes);
         let ended_by_client = lane.serve().await?;
         // The timeout is needed because a client may answer pings, but never read its responses.
-        let closed = timeout(share.limits().stall_timeout, lane.close()).await;
+        let closed = timeout(share.limits().stall_timeout(), lane.close()).await;
         drop(open);
         if !ended_by_client {
             // Returning would drop the stream, which asks the client to stop sending. The client might then fail before
@@ -227,23 +230,39 @@ impl Session {
         if let Poll::Ready(read) = poll!(&mut first) {
             return read;
         }
-        let stream = MemoryReservation::of_stream(&self.share);
-        let _silent = CountGuard::begin(&self.unused_streams);
-        let are_too_many = || self.unused_streams.load(Ordering::Relaxed) > UNUSED_STREAMS_MAX;
-        if are_too_many() || stream.is_err() {
-            // The first packet may have been lost, so the client gets time to send it again.
-            if let Ok(read) = timeout(SILENCE_GRACE, &mut first).await {
-                return read;
-            }
-        }
-        let _stream = stream?;
-        if !are_too_many()
-            && let Ok(read) = timeout(self.share.limits().stall_timeout, first).await
-        {
+        let stream = self.reserve_stream(Use::Stream);
+        let _unused = CountGuard::begin(&self.unused_streams);
+        // The first packet may have been lost, so even without memory the client gets time to send it again.
+        let patience = if stream.is_ok() { self.share.limits().stall_timeout() } else { SILENCE_GRACE };
+        if let Ok(read) = timeout(patience, first).await {
             return read;
         }
+        stream?;
         self.share.disconnect(CloseCode::Stalled, "client disconnected: it opens streams without sending requests");
         Err(RpcError::new(ErrorKind::Stream, Executed::No, "no data on a new stream"))
+    }
+
+    /// Counts the memory of an idle stream. This fails only at a maximum that the user has set.
+    fn reserve_stream(&self, usage: Use) -> Result<MemoryReservation, RpcError> {
+        match self.share.limits().when_full() {
+            WhenFull::Wait => Ok(MemoryReservation::of_server(&self.share, usage, STREAM_BYTES)),
+            WhenFull::Refuse => MemoryReservation::of_stream(&self.share),
+        }
+    }
+
+    fn has_many_unused_streams(&self) -> bool {
+        self.unused_streams.load(Ordering::Relaxed) >= UNUSED_STREAMS_GUARANTEED
+            && !self.share.has_room_for_unused_streams()
+    }
+
+    /// Waits until the client has sent the requests of its open streams, and has read their credit. Its further streams
+    /// take less memory in the carrier.
+    async fn until_more_streams_fit(&self) {
+        while (self.credits.due_count() > UNSENT_GRANTS_MAX || self.has_many_unused_streams())
+            && self.carrier.close_reason().is_none()
+        {
+            sleep(ACCEPT_INTERVAL).await;
+        }
     }
 }
 
@@ -262,7 +281,14 @@ const ABANDONED_INTERVAL: Duration = Duration::from_millis(1);
 /// from connecting.
 const UNCOUNTED_LANES: usize = 4;
 
-/// The maximum number of open streams without a request. Clients send a request as soon as they open a stream, so this
-/// number is exceeded only if packets were lost.
-const UNUSED_STREAMS_MAX: usize = 256;
+/// The number of streams without a request that a connection may always have. Clients send a request as soon as they
+/// open a stream, but the packets of a burst can arrive in any order.
+const UNUSED_STREAMS_GUARANTEED: usize = 4;
 const SILENCE_GRACE: Duration = Duration::from_secs(1);
+
+/// The number of streams with unsent credit beyond which no stream is accepted. Only a client that does not read its
+/// control stream reaches it.
+const UNSENT_GRANTS_MAX: usize = 4096;
+
+/// How often a session that has paused accepting streams checks whether it can continue.
+const ACCEPT_INTERVAL: Duration = Duration::from_millis(20);

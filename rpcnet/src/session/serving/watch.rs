@@ -1,4 +1,6 @@
 //! Finds callers that hold resources without making progress.
+//!
+//! A caller that is merely slow loses calls only while others need their memory, which `limits/memory` decides.
 
 use tokio::time::sleep;
 
@@ -19,10 +21,9 @@ pub(super) async fn misbehaviour(session: &Session) -> &'static str {
 }
 
 async fn stalled(Session { share, carrier, .. }: &Session) -> &'static str {
-    let stall_timeout = share.limits().stall_timeout;
-    let interval = stall_timeout / STALL_CHECKS;
-    // The minimum progress in bytes that a client must make within the timeout.
-    let progress_min = (STALL_BYTES_PER_SECOND * stall_timeout.as_secs() as usize).max(1);
+    let limits = share.limits();
+    let interval = limits.stall_timeout() / STALL_CHECKS;
+    let progress_min = limits.progress_bytes_min();
     let mut since = None;
     let mut spinning = Charge::new(share, Resource::Spinning, 0);
     loop {
@@ -31,20 +32,21 @@ async fn stalled(Session { share, carrier, .. }: &Session) -> &'static str {
         spinning.set(is_spinning.into());
         if is_spinning && share.usage(Resource::Spinning).peer > SPINNING_MAX {
             // This blocks the peer if it happens repeatedly.
-            share.note_out_of_memory();
+            share.note_excess();
             return "client disconnected: many connections of its address have a blocked network path";
         }
-        let streamed = share.usage(Resource::Streamed).connection;
+        let streamed = share.progress.streamed();
         let streamed = if streamed / UNREAD_STREAMS_MAX <= carrier.send_buffer_bytes() { streamed } else { 0 };
-        let is_stalled = share.progress.is_stalled(&mut since, streamed, carrier.path().stream_bytes(), progress_min);
+        let is_stalled = limits.stall_timeout.is_some()
+            && share.progress.is_stalled(&mut since, streamed, carrier.path().stream_bytes(), progress_min);
         if carrier.has_old_gap(progress_min, STALL_CHECKS) || is_stalled {
             return "client disconnected: stall timeout while sending requests or reading responses";
         }
     }
 }
 
-/// Keeps the reservation for unread data up to date. If the data exceeds the client's share twice in a row, discards
-/// the requests of streams whose handlers do not read. Returns if this did not help.
+/// Keeps the reservation for unread data up to date. If there is no room for the data twice in a row, discards the
+/// requests of streams whose handlers do not read. Returns if this did not help.
 async fn too_much_unread(Session { share, carrier, .. }: &Session) -> &'static str {
     let mut refusals = 0;
     while refusals <= 2 {
@@ -58,13 +60,9 @@ async fn too_much_unread(Session { share, carrier, .. }: &Session) -> &'static s
             share.discard_unread();
         }
     }
-    share.note_out_of_memory();
+    share.note_excess();
     "client disconnected: no memory left for its incomplete stream data"
 }
-
-/// The minimum rate in bytes per second at which a client must send requests and acknowledge responses. A slower client
-/// counts as stalled.
-const STALL_BYTES_PER_SECOND: usize = 1024;
 
 /// The maximum number of a peer's connections on which the carrier keeps trying to send without success. So many take
 /// little CPU time.

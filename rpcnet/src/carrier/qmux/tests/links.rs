@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 
+use futures::FutureExt;
 use tokio::{
     io::{ReadHalf, WriteHalf, split},
     sync::mpsc::unbounded_channel,
@@ -149,10 +150,11 @@ async fn slow_upload_does_not_slow_a_download() {
 
 #[tokio::test(start_paused = true)]
 async fn data_is_delivered_only_when_it_has_arrived() {
-    let [(client, _), (server, _)] = connect(&Direction::new(48, 25), &Direction::new(48, 25));
+    let [(client, _), (server, mut acceptor)] = connect(&Direction::new(48, 25), &Direction::new(48, 25));
     let (_receive, mut send) = client.open().await.expect("a stream");
     send.send(vec![0; 12_000].into()).await.expect("open");
     send.acknowledged().await;
     send.confirm_delivery().await;
+    let _accepted = acceptor.accept().now_or_never().expect("the stream has arrived");
     assert_eq!(server.unread_bytes(), 12_000);
 }

@@ -35,6 +35,7 @@
 //! | Behaviour of s2n-quic | Workaround | Test or cause |
 //! |---|---|---|
 //! | One byte behind a gap allocates a whole block | `Received::unread` in `workarounds/reassembly.rs` | `allocate_slot`, `allocation_size` in `core/buffer/reassembler.rs` |
+//! | One frame creates all streams up to its own, and a connection's limit cannot be lowered | `workarounds/new_streams.rs` | `open_stream_if_necessary` in `transport/stream/manager.rs` |
 //! | Fragments are kept in a list that is searched linearly | `add_stream_frame` and `add_rare_frame` in `workarounds/reassembly.rs` | `Reassembler`, `write_reader_impl` in `core/buffer/reassembler.rs` |
 //! | Retired connection ids are kept for three round trips | `add_rare_frame` in `workarounds/reassembly.rs` | `RTT_MULTIPLIER`, `on_retire_connection_id`, `connection_id_interest` in `transport/connection/local_id_registry.rs` |
 //! | A stream's table of unacknowledged packets grows with each packet of the connection | `on_sent` in `workarounds/reassembly.rs` | `Set` in `transport/sync/data_sender/transmissions.rs`; `insert_or_update`, `resize` in `core/packet/number/map.rs` |
@@ -82,6 +83,7 @@
 //! | The provider for turmoil spins when its ring buffer is full | `simulated.rs` | `run_io` in `platform/io/turmoil.rs` |
 
 mod close_formatter;
+mod new_streams;
 mod paths;
 mod reassembly;
 mod sent_buffers;

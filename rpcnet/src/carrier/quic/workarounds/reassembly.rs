@@ -19,12 +19,14 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
+    net::SocketAddr,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
+use parking_lot::Mutex;
 use s2n_quic::{
     connection::Handle,
     provider::{
@@ -40,7 +42,8 @@ use s2n_quic_core::{
 };
 use tokio::sync::Notify;
 
-use crate::carrier::windows::Windows;
+use super::new_streams::{NewStreams, StreamIds, opens_forbidden, stream_type};
+use crate::{carrier::windows::Windows, limits::Accounts};
 
 /// Observes the frames of each connection.
 pub(crate) struct FrameObserver {
@@ -48,6 +51,8 @@ pub(crate) struct FrameObserver {
     /// Each connection holds a clone, so the reference count shows the number of connections.
     connections: Arc<()>,
     state: Arc<FilterState>,
+    /// `None` on a client.
+    accounts: Option<Arc<Accounts>>,
 }
 
 /// Removes the contents of received packets if their connection has exceeded a limit of this module. An empty packet is
@@ -55,6 +60,8 @@ pub(crate) struct FrameObserver {
 /// sent.
 pub(crate) struct PacketFilter {
     state: Arc<FilterState>,
+    /// `None` on a client.
+    accounts: Option<Arc<Accounts>>,
     /// The number of bytes by which the announced limit of a stream is lower than the enforced one.
     reserve: u32,
 }
@@ -65,15 +72,20 @@ struct FilterState {
     refused: AtomicU64,
     /// Whether the packet that is being written has a MAX_STREAM_DATA frame. Other packets need not be decoded.
     has_limit: AtomicBool,
+    /// Whether `forbidden` applies to the packet that is being read.
+    is_restricted: AtomicBool,
+    /// The streams that this packet must not open, and the address of its connection.
+    forbidden: Mutex<Option<(StreamIds, SocketAddr)>>,
 }
 
-/// Returns the observer and the filter for an endpoint.
-pub(in super::super) fn observe(windows: Windows) -> (FrameObserver, PacketFilter) {
-    let state = Arc::new(FilterState { refused: AtomicU64::new(u64::MAX), has_limit: AtomicBool::new(false) });
+/// Returns the observer and the filter for an endpoint. A server has `accounts`.
+pub(in super::super) fn observe(windows: Windows, accounts: Option<Arc<Accounts>>) -> (FrameObserver, PacketFilter) {
+    let (has_limit, is_restricted, forbidden) = Default::default();
+    let state = Arc::new(FilterState { refused: AtomicU64::new(u64::MAX), has_limit, is_restricted, forbidden });
     // With small windows, a larger reserve could prevent the peer from sending.
     let reserve = (windows.stream / 2).min(RESET_RESERVE_BYTES) as u32;
-    let filter = PacketFilter { state: Arc::clone(&state), reserve };
-    (FrameObserver { windows, connections: Arc::default(), state }, filter)
+    let filter = PacketFilter { state: Arc::clone(&state), accounts: accounts.clone(), reserve };
+    (FrameObserver { windows, connections: Arc::default(), state, accounts }, filter)
 }
 
 // The methods are inlined, so that the compiler omits the parts of the events that they do not read.
@@ -84,9 +96,26 @@ impl Subscriber for FrameObserver {
         Received::new(self.windows, Arc::clone(&self.connections))
     }
 
+    fn on_connection_started(
+        &mut self,
+        received: &mut Received,
+        _: &ConnectionMeta,
+        started: &events::ConnectionStarted<'_>,
+    ) {
+        let addr = SocketAddr::from(started.path.remote_addr.clone());
+        received.new_streams =
+            self.accounts.as_ref().map(|accounts| (NewStreams::new(accounts.count_streams(addr.into())), addr));
+    }
+
     #[inline]
     fn on_packet_received(&mut self, received: &mut Received, meta: &ConnectionMeta, _: &events::PacketReceived) {
         received.add_packet();
+        let forbidden =
+            received.new_streams.as_ref().and_then(|(new, addr)| Some((new.forbidden(&received.next_ids)?, *addr)));
+        self.state.is_restricted.store(forbidden.is_some(), Ordering::Relaxed);
+        if forbidden.is_some() {
+            *self.state.forbidden.lock() = forbidden;
+        }
         if received.is_refused {
             self.state.refused.store(meta.id, Ordering::Relaxed);
         }
@@ -124,6 +153,9 @@ impl Subscriber for FrameObserver {
 
     #[inline]
     fn on_frame_received(&mut self, received: &mut Received, _: &ConnectionMeta, frame: &events::FrameReceived<'_>) {
+        if let Some((new, _)) = &mut received.new_streams {
+            new.on_frame(&frame.frame, &received.next_ids);
+        }
         match frame.frame {
             events::Frame::Stream { id, offset, len, .. } => {
                 received.add_stream_frame(id, offset, len.into());
@@ -157,6 +189,7 @@ impl PacketInterceptor for PacketFilter {
             Subject::Connection { id, .. } if *id == self.state.refused.load(Ordering::Relaxed) => {
                 DecoderBufferMut::new(&mut [])
             }
+            _ if self.state.is_restricted.load(Ordering::Relaxed) => self.unless_flooding(payload),
             _ => payload,
         }
     }
@@ -167,6 +200,22 @@ impl PacketInterceptor for PacketFilter {
             self.state.has_limit.store(false, Ordering::Relaxed);
             // The data of the last STREAM frame may be stored separately. No frame follows it.
             lower_limits(payload.inner_mut().0.as_mut_slice(), self.reserve);
+        }
+    }
+}
+
+impl PacketFilter {
+    /// Removes the contents of a packet that opens too many streams.
+    #[cold]
+    fn unless_flooding<'a>(&self, payload: DecoderBufferMut<'a>) -> DecoderBufferMut<'a> {
+        let frames = payload.into_less_safe_slice();
+        let forbidden = self.state.forbidden.lock().take();
+        match (forbidden, &self.accounts) {
+            (Some((ids, addr)), Some(accounts)) if opens_forbidden(frames, &ids) => {
+                accounts.log(addr, "client disconnected: its address opens too many streams at once", "");
+                DecoderBufferMut::new(&mut [])
+            }
+            _ => DecoderBufferMut::new(frames),
         }
     }
 }
@@ -223,7 +272,9 @@ pub(crate) struct Received {
     connections: Arc<()>,
     streams: BTreeMap<u64, ReceivedStream>,
     /// For each of QUIC's four types of streams, the lowest id that has not been accepted or opened.
-    next_ids: [u64; 4],
+    next_ids: StreamIds,
+    /// The client's streams and its address. `None` on a client.
+    new_streams: Option<(NewStreams, SocketAddr)>,
     /// The number of entries in `streams` at which some of them are removed.
     streams_max: usize,
     /// The number of stream bytes received since the unread bytes were last counted.
@@ -293,6 +344,9 @@ impl Received {
         let unread = stream.end.min(window);
         let next_id = &mut self.next_ids[stream_type(id)];
         *next_id = (*next_id).max(id + 4);
+        if let Some((new, _)) = &mut self.new_streams {
+            new.count(&self.next_ids);
+        }
         self.add_progress(unread as usize);
     }
 
@@ -414,7 +468,7 @@ impl Received {
 impl ReceivedStream {
     /// Returns the number of bytes between the read offset and the largest received offset. `None` if the stream is no
     /// longer being read.
-    fn unread(&self, id: u64, next_ids: &[u64; 4]) -> Option<u64> {
+    fn unread(&self, id: u64, next_ids: &StreamIds) -> Option<u64> {
         match self.position() {
             Some((offset, _)) => Some(self.end.saturating_sub(offset)),
             // Streams are accepted in the order of their ids. QUIC limits the number of streams that wait for this.
@@ -433,11 +487,6 @@ impl ReceivedStream {
         let read = self.read.as_ref().filter(|read| Arc::strong_count(read) > 1)?.load(Ordering::Relaxed);
         Some((read >> 1, read & 1 == 1))
     }
-}
-
-/// Returns the type of a stream, from 0 to 3 (RFC 9000, section 2.1).
-fn stream_type(id: u64) -> usize {
-    (id % 4) as usize
 }
 
 /// The part of a stream's flow-control window that is reserved for resets: the size of the largest packet, unless

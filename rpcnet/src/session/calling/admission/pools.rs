@@ -1,17 +1,16 @@
 //! The pools of a connection's server, and the frames about them on the control stream.
 
-use std::{collections::BTreeMap, convert::Infallible, future::pending, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, convert::Infallible, sync::Arc, time::Duration};
 
+use bytes::BytesMut;
 use tokio::sync::Notify;
 
 use super::{Queue, lease::BorrowedPool};
 use crate::{
-    RpcError,
-    carrier::SendStream,
     config::QueueLimits,
     proto::{AnnouncedPool, FrameKind, ProtocolError, Transfer},
     session::calling::{health::ConnectionHealth, own_slot::Lookups},
-    sys::{Latch, runtime::timeout},
+    sys::runtime::timeout,
 };
 
 /// The pools in which a connection borrows slots.
@@ -47,22 +46,8 @@ impl Pools {
         Ok(())
     }
 
-    /// Does the background work of the pools. Returns only if the control stream fails.
-    pub(in crate::session::calling) async fn run(
-        self: Arc<Self>,
-        control: SendStream,
-        dropped: Arc<Latch>,
-        health: Arc<ConnectionHealth>,
-    ) -> Result<(), RpcError> {
-        tokio::select! {
-            biased;
-            result = self.send_demands(control, dropped) => result,
-            never = self.follow_silence(&health) => match never {},
-        }
-    }
-
     /// Counts all slots as stuck during a long silence, because a worker with a blocked event loop reports nothing.
-    async fn follow_silence(&self, health: &ConnectionHealth) -> Infallible {
+    pub(in crate::session::calling) async fn follow_silence(&self, health: &ConnectionHealth) -> Infallible {
         loop {
             health.silent().await;
             if timeout(LONG_SILENCE, health.heard()).await.is_err() {
@@ -73,26 +58,22 @@ impl Pools {
         }
     }
 
-    /// Sends demands until `dropped` is closed, and then ends the stream. Returns only if the stream fails.
-    async fn send_demands(&self, mut control: SendStream, dropped: Arc<Latch>) -> Result<(), RpcError> {
-        loop {
-            tokio::select! {
-                () = self.demand_due.notified() => {}
-                () = self.lookups.due.notified() => {}
-                () = dropped.wait() => break,
-            }
-            let mut out = self.lookups.take_frames();
-            for (pool, number) in self.pools.iter().zip(0..=u8::MAX) {
-                if let Some(demand) = pool.take_demand(number) {
-                    demand.put(FrameKind::Demand, &mut out);
-                }
-            }
-            if !out.is_empty() {
-                control.send(out.freeze()).await?;
+    /// Waits until there may be demands or lookups to send. Cancel safe.
+    pub(in crate::session::calling) async fn due(&self) {
+        tokio::select! {
+            () = self.demand_due.notified() => {}
+            () = self.lookups.due.notified() => {}
+        }
+    }
+
+    /// Appends the frames of the demands and lookups that are due.
+    pub(in crate::session::calling) fn put_due(&self, out: &mut BytesMut) {
+        out.extend_from_slice(&self.lookups.take_frames());
+        for (pool, number) in self.pools.iter().zip(0..=u8::MAX) {
+            if let Some(demand) = pool.take_demand(number) {
+                demand.put(FrameKind::Demand, out);
             }
         }
-        control.finish()?;
-        pending().await
     }
 }
 

@@ -77,7 +77,7 @@ impl<K: Ord + Clone> Queue<K> {
     /// Counts a call whose request has `bytes` as waiting, until `wait` completes.
     ///
     /// Unless the user has set a limit, only waits for a slot are limited, and the bytes of forwarded calls. In a
-    /// handler, these bytes count here instead of towards the memory of its client, which is too small for a queue.
+    /// handler whose client cannot wait for memory, these bytes count here instead of towards that memory.
     ///
     /// # Errors
     ///
@@ -100,7 +100,7 @@ impl<K: Ord + Clone> Queue<K> {
         let in_calls = limits_calls.then(|| limits.calls.enter(route, position, 1)).transpose().map_err(refuse)?;
         let in_bytes = limits_bytes.then(|| limits.bytes.enter(route, position, bytes)).transpose().map_err(refuse)?;
         let client = Context::client_memory().filter(|_| waits_for_slot || is_forwarded);
-        let _credit = client.and_then(|client| client.upgrade()).map(|client| client.credit(bytes));
+        let _exempt = client.and_then(|client| client.upgrade()).map(|client| client.exempt(bytes));
         #[cfg(feature = "metrics")]
         let _measured = QueuedCall::begin(waiter.method, &self.name, waits_for_slot);
         let result = tokio::select! {

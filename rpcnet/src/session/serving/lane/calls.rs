@@ -73,9 +73,13 @@ impl<'a> Calls<'a> {
         };
         self.message_bytes += message_bytes;
         let metadata_bytes = admitted.metadata.memory_bytes();
+        let route = admitted.route;
         match self.starter.begin(admitted, message) {
             Begun::Replied(reply) if self.fits_on_lane(&reply) => self.writer.put(head.call_id, &reply),
-            Begun::Replied(reply) => self.respond_in_task(head, reply),
+            Begun::Replied(reply) => {
+                session.share.record_response(&route.response_size, reply.message.as_slice().len());
+                self.respond_in_task(head, reply);
+            }
             Begun::Running(call) => self.spawn(head.call_id, call, message_bytes + metadata_bytes),
         }
         if metadata_bytes > SMALL_MESSAGE_BYTES && session.has_many_lanes() {
@@ -87,10 +91,7 @@ impl<'a> Calls<'a> {
 
     fn spawn(&mut self, call_id: u32, call: ReplyFuture, request_bytes: usize) {
         let responder = self.responder(call_id, call.context().clone(), request_bytes);
-        match call.has_started() {
-            true => self.session.gate.spawn(call, |call| responder.finish(call)),
-            false => self.session.gate.spawn(call, |call| responder.start(call, request_bytes)),
-        }
+        self.session.gate.spawn(call, |call| responder.finish(call));
         // The clock is read again, so that the time for spawning is not attributed to the next handler.
         self.starter.clock = Instant::now();
     }
@@ -98,7 +99,7 @@ impl<'a> Calls<'a> {
     /// Responds to the current request with a reply that is too large for the lane.
     fn respond_in_task(&mut self, head: &RequestHead, reply: Reply) {
         let context = self.starter.last_context();
-        if let Some(sending) = self.responder(head.call_id, context, 0).respond(head.method_id, reply) {
+        if let Some(sending) = self.responder(head.call_id, context, 0).respond(None, reply) {
             self.session.host.application.spawn(sending);
         }
     }

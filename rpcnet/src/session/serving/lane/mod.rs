@@ -21,7 +21,7 @@ use super::{Session, response_queue::ResponseQueue};
 use crate::{
     RpcError,
     carrier::{FrameReceiver, ReceiveStream, SendStream},
-    limits::MemoryReservation,
+    limits::{MemoryReservation, Until, Use},
     proto::{Frame, FrameKind, FrameReader, ProtocolError, RequestHead, read_cancel},
 };
 use batch_size::BatchSize;
@@ -48,7 +48,7 @@ impl<'a> Lane<'a> {
             session,
             receive,
             reader,
-            partial: MemoryReservation::new(&session.share),
+            partial: MemoryReservation::new(&session.share, Until::Transferred),
             calls: Calls::new(session, Writer::new(session, send)),
             batch_size: BatchSize::default(),
             continues_batch: false,
@@ -107,7 +107,7 @@ impl<'a> Lane<'a> {
             match self.receive.poll_receive(cx)? {
                 Poll::Ready(Some(chunk)) => {
                     if self.partial.bytes() > 0 {
-                        self.session.share.progress.record(chunk.len());
+                        self.partial.record_progress(chunk.len());
                     }
                     self.reader.push(chunk);
                 }
@@ -145,8 +145,8 @@ impl<'a> Lane<'a> {
         let before = self.partial.bytes();
         let bytes = self.reader.partial_bytes();
         if bytes >= self.session.uncounted_bytes_max() {
-            self.session.share.progress.record(bytes.saturating_sub(before));
-            self.partial.force(bytes);
+            self.partial.record_progress(bytes.saturating_sub(before));
+            self.partial.force(Use::Lane, bytes);
         } else if before > 0 {
             self.partial.release();
         }

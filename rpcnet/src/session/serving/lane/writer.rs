@@ -11,7 +11,7 @@ use super::{BATCH_BYTES_MAX, UNCOUNTED_BYTES_MAX, free_if_large};
 use crate::{
     RpcError,
     carrier::{SendStream, quic::SentBuffers},
-    limits::{CallCharge, MemoryReservation, Resource},
+    limits::{CallCharge, MemoryReservation, Resource, Until, Use},
     proto::{FrameBuffer, put_load},
     service::Reply,
     session::serving::{Session, response_queue::CompletedCalls},
@@ -59,7 +59,7 @@ impl<'a> Writer<'a> {
             message_bytes: 0,
             sent: SentBuffers::default(),
             in_transit: 0,
-            reservation: MemoryReservation::new(&session.share),
+            reservation: MemoryReservation::new(&session.share, Until::Transferred),
             load_report: if wants_load_reports { LoadReport::Sent } else { LoadReport::Unwanted },
         }
     }
@@ -168,10 +168,15 @@ impl<'a> Writer<'a> {
 
     /// Records how many of the bytes passed to the carrier are still unacknowledged.
     fn note_in_transit(&mut self, bytes: usize) {
-        self.session.share.progress.record(self.in_transit.saturating_sub(bytes));
+        let acknowledged = self.in_transit.saturating_sub(bytes);
+        self.reservation.record_progress(acknowledged);
+        if self.session.share.accounts.memory.is_short() {
+            // The responses that wait behind the acknowledged ones have not stalled either.
+            self.permits.iter().for_each(|permit| permit.memory.record_progress(acknowledged));
+        }
         self.in_transit = bytes;
         let held = self.sent.held(bytes + self.unsent.len());
-        self.reservation.force(if held < self.session.uncounted_bytes_max() { 0 } else { held });
+        self.reservation.force(Use::Lane, if held < self.session.uncounted_bytes_max() { 0 } else { held });
     }
 
     /// Frees the buffer for batches if it is empty and large.

@@ -1,0 +1,82 @@
+use proptest::prelude::*;
+
+use super::*;
+use crate::proto::{FIRST_CREDIT_BYTES, HEADER_BYTES};
+
+const WINDOW: usize = 1 << 20;
+const CONNECTION_WINDOW: usize = 18 * WINDOW;
+
+/// A sender that records its highest limit.
+#[derive(Default)]
+struct Limit(Mutex<u64>);
+
+impl Sender for Limit {
+    fn on_grant(&self, grant: Grant) {
+        let mut limit = self.0.lock();
+        *limit = grant.limit.max(*limit);
+    }
+}
+
+fn subscribe(credits: &Arc<Credits>, stream: u64) -> (Arc<Limit>, Option<Subscription>) {
+    let limit = Arc::<Limit>::default();
+    let subscription = credits.subscribe(stream, Arc::downgrade(&limit) as _);
+    (limit, subscription)
+}
+
+fn grant(stream: u64, limit: u64) -> Grant {
+    Grant { stream, limit, is_awaited: false }
+}
+
+#[test]
+fn unsent_grants_of_a_stream_are_merged() {
+    let credits = Credits::default();
+    credits.send(Grant { is_awaited: true, ..grant(4, 200) });
+    credits.send(grant(4, 0));
+    let mut out = BytesMut::new();
+    credits.put_due(&mut out);
+    assert_eq!(Grant::read(&out[HEADER_BYTES..]), Ok(Grant { is_awaited: true, ..grant(4, 200) }));
+    assert_eq!((out.len(), credits.due_count()), (HEADER_BYTES + 17, 0));
+}
+
+#[test]
+fn one_stream_at_a_time_uses_the_allowance() {
+    let credits = Arc::<Credits>::default();
+    let [first, second, third] = [4, 8, 12].map(|stream| subscribe(&credits, stream).1.expect("open"));
+    assert_eq!(first.borrow_allowance(10), None);
+    credits.set_allowance(1000);
+    assert_eq!([first.borrow_allowance(10), second.borrow_allowance(10)], [Some(1000), None]);
+    credits.on_grant(grant(4, 999));
+    assert_eq!(second.borrow_allowance(10), None);
+    credits.on_grant(grant(4, 1000));
+    assert_eq!([second.borrow_allowance(10), third.borrow_allowance(10)], [Some(1000), None]);
+    drop(second);
+    assert_eq!(third.borrow_allowance(10), Some(1000));
+}
+
+#[test]
+fn no_sender_waits_for_credit_after_the_connection_has_ended() {
+    let credits = Arc::<Credits>::default();
+    let (limit, _subscription) = subscribe(&credits, 4);
+    credits.close();
+    assert_eq!(*limit.0.lock(), u64::MAX);
+    assert!(subscribe(&credits, 8).1.is_none());
+}
+
+proptest! {
+    #[test]
+    fn unread_streams_leave_room_in_the_connection_for_those_that_are_read(
+        reads in prop::collection::vec((0..100_usize, 1..WINDOW), 0..500),
+    ) {
+        let credits = Arc::<Credits>::default();
+        let pool = WindowPool::new(CONNECTION_WINDOW);
+        let new = |stream| Receiver::new(&credits, (stream, 0), pool.window(None), WINDOW);
+        let mut streams: Vec<_> = (0..100).map(new).collect();
+        for (index, bytes) in reads {
+            let stream = &mut streams[index];
+            stream.on_read(bytes.min(stream.outstanding()));
+            prop_assert!(stream.outstanding() >= FIRST_CREDIT_BYTES / 2, "a stream that is read always gets credit");
+            let outstanding: usize = streams.iter().map(Receiver::outstanding).sum();
+            prop_assert!(outstanding <= CONNECTION_WINDOW * 5 / 8 + streams.len() * FIRST_CREDIT_BYTES);
+        }
+    }
+}

@@ -1,0 +1,175 @@
+use std::net::Ipv4Addr;
+
+use proptest::prelude::*;
+
+use super::*;
+use crate::limits::memory::WhenFull;
+
+const MIB: usize = 1 << 20;
+const BUDGET: usize = 64 * MIB;
+const MESSAGE: usize = 4 * MIB;
+const STALL: StallRule = StallRule { checks: 8, bytes: 1000 };
+const USES: [Use; 5] = [Use::Request, Use::SmallRequest, Use::Item, Use::Response, Use::SmallResponse];
+
+/// Returns a ledger with `count` connections from `addresses` addresses. The owner of each is its index.
+fn ledger(count: u8, addresses: u8) -> (Ledger<u8>, Vec<ConnectionId>) {
+    let limits =
+        MemoryLimits { budget: BUDGET, connection_max: BUDGET, message_max: MESSAGE, when_full: WhenFull::Wait };
+    let mut ledger = Ledger::new(limits, STALL);
+    let address = |index| PeerKey::Network(Ipv4Addr::new(10, 0, 0, index % addresses).into());
+    let connections = (0..count).map(|index| ledger.open(address(index), index)).collect();
+    (ledger, connections)
+}
+
+fn ask(ledger: &mut Ledger<u8>, connection: ConnectionId, usage: Use, bytes: usize, until: Until) -> HoldingId {
+    let id = ledger.add(connection, until);
+    ledger.wait(id, usage, bytes, Rank::NORMAL);
+    id
+}
+
+/// Asks for messages until one has to wait. Returns the granted ones, and that one.
+fn fill(ledger: &mut Ledger<u8>, connection: ConnectionId, until: Until) -> (Vec<HoldingId>, HoldingId) {
+    let mut granted = Vec::new();
+    loop {
+        let id = ask(ledger, connection, Use::Request, MESSAGE, until);
+        if ledger.bytes(id) == 0 {
+            return (granted, id);
+        }
+        granted.push(id);
+    }
+}
+
+fn check(ledger: &mut Ledger<u8>, times: u32) -> Vec<u8> {
+    (0..times).flat_map(|_| ledger.check()).collect()
+}
+
+fn revoked(ledger: &Ledger<u8>, ids: &[HoldingId]) -> Vec<HoldingId> {
+    ids.iter().copied().filter(|id| ledger.is_revoked(*id)).collect()
+}
+
+#[derive(Clone, Debug)]
+enum Step {
+    Ask { connection: usize, usage: Use, bytes: usize },
+    Remove(prop::sample::Index),
+    Check,
+}
+
+fn steps() -> impl Strategy<Value = Vec<Step>> {
+    let ask = (0..6_usize, prop::sample::select(&USES[..]), 1..=MESSAGE);
+    let step = prop_oneof![
+        6 => ask.prop_map(|(connection, usage, bytes)| Step::Ask { connection, usage, bytes }),
+        2 => any::<prop::sample::Index>().prop_map(Step::Remove),
+        1 => Just(Step::Check),
+    ];
+    prop::collection::vec(step, 0..300)
+}
+
+fn apply(ledger: &mut Ledger<u8>, connections: &[ConnectionId], open: &mut Vec<HoldingId>, step: Step) {
+    match step {
+        Step::Ask { connection, usage, bytes } => {
+            open.push(ask(ledger, connections[connection], usage, bytes, Until::Processed));
+        }
+        Step::Remove(_) if open.is_empty() => {}
+        Step::Remove(index) => ledger.remove(open.swap_remove(index.index(open.len()))),
+        Step::Check => assert_eq!(ledger.check(), [0; 0]),
+    }
+}
+
+proptest! {
+    #[test]
+    fn grants_add_up_and_stay_within_the_budget_and_the_floors(steps in steps(), addresses in 1..=6_u8) {
+        let (mut ledger, connections) = ledger(6, addresses);
+        let mut open = Vec::new();
+        for step in steps {
+            apply(&mut ledger, &connections, &mut open, step);
+            prop_assert_eq!(ledger.held(), open.iter().map(|id| ledger.bytes(*id)).sum::<usize>());
+            prop_assert!(ledger.held() <= BUDGET + MESSAGE + (USES.len() - 1) * (BUDGET / 8 + MESSAGE));
+            prop_assert_eq!(revoked(&ledger, &open), [], "the server's own delay is not the client's fault");
+        }
+    }
+
+    #[test]
+    fn every_waiter_is_served_when_the_holders_finish(steps in steps(), addresses in 1..=6_u8) {
+        let (mut ledger, connections) = ledger(6, addresses);
+        let mut open = Vec::new();
+        steps.into_iter().for_each(|step| apply(&mut ledger, &connections, &mut open, step));
+        while let Some(index) = open.iter().position(|id| ledger.bytes(*id) > 0) {
+            ledger.remove(open.swap_remove(index));
+        }
+        prop_assert_eq!(open, []);
+        prop_assert!(ledger.held() == 0 && !ledger.is_short());
+        connections.into_iter().for_each(|connection| ledger.close(connection));
+        prop_assert!(ledger.addresses.is_empty() && ledger.address_ids.is_empty());
+    }
+
+    #[test]
+    fn other_uses_never_take_the_last_memory_of_one(steps in steps(), usage in prop::sample::select(&USES[..])) {
+        let (mut ledger, connections) = ledger(6, 1);
+        let mut open = Vec::new();
+        for step in steps.into_iter().filter(|step| !matches!(step, Step::Ask { usage: asked, .. } if *asked == usage)) {
+            apply(&mut ledger, &connections, &mut open, step);
+        }
+        let id = ask(&mut ledger, connections[0], usage, MESSAGE, Until::Processed);
+        prop_assert_eq!(ledger.bytes(id), MESSAGE);
+    }
+}
+
+#[test]
+fn a_greedy_connection_leaves_room_for_a_newcomer_of_its_address() {
+    let (mut ledger, connections) = ledger(2, 1);
+    let (granted, _) = fill(&mut ledger, connections[0], Until::Processed);
+    assert_eq!(granted.len() * MESSAGE, BUDGET / 2);
+    assert!(!fill(&mut ledger, connections[1], Until::Processed).0.is_empty());
+}
+
+#[test]
+fn a_waiter_with_a_higher_priority_goes_first() {
+    let (mut ledger, connections) = ledger(1, 1);
+    let (granted, normal) = fill(&mut ledger, connections[0], Until::Processed);
+    let urgent = ledger.add(connections[0], Until::Processed);
+    assert!(!ledger.wait(urgent, Use::Request, MESSAGE, Rank::Priority(Reverse(1))));
+    ledger.remove(granted[0]);
+    assert_eq!([ledger.bytes(urgent), ledger.bytes(normal)], [MESSAGE, 0]);
+}
+
+#[test]
+fn a_stalled_call_stays_while_nobody_waits() {
+    let (mut ledger, connections) = ledger(1, 1);
+    let (granted, waiting) = fill(&mut ledger, connections[0], Until::Transferred);
+    ledger.remove(waiting);
+    assert_eq!(check(&mut ledger, 100 * STALL.checks), [0; 0]);
+    assert_eq!(revoked(&ledger, &granted), []);
+}
+
+#[test]
+fn a_slow_call_stays_while_others_wait() {
+    let (mut ledger, connections) = ledger(1, 1);
+    let (granted, _waiting) = fill(&mut ledger, connections[0], Until::Transferred);
+    for _ in 0..100 {
+        granted.iter().for_each(|id| ledger.record_progress(*id, STALL.bytes));
+        assert_eq!(check(&mut ledger, STALL.checks), [0; 0]);
+        assert_eq!(revoked(&ledger, &granted), []);
+    }
+}
+
+#[test]
+fn a_shortage_cancels_the_largest_stalled_call_before_it_closes_its_connection() {
+    let (mut ledger, connections) = ledger(3, 3);
+    let small = ask(&mut ledger, connections[0], Use::Request, MIB, Until::Transferred);
+    let large = ask(&mut ledger, connections[1], Use::Request, MESSAGE, Until::Transferred);
+    fill(&mut ledger, connections[2], Until::Processed);
+    assert_eq!(check(&mut ledger, STALL.checks), [0; 0]);
+    assert_eq!(revoked(&ledger, &[small, large]), []);
+    assert_eq!(check(&mut ledger, 1 + RELEASE_CHECKS), [0; 0]);
+    assert_eq!(revoked(&ledger, &[small, large]), [large]);
+    assert_eq!(check(&mut ledger, STALL.checks), [1], "its owner has not released it");
+}
+
+#[test]
+fn a_wrong_guess_is_revoked_soon_and_never_closes_a_connection() {
+    let (mut ledger, connections) = ledger(1, 1);
+    let (granted, _waiting) = fill(&mut ledger, connections[0], Until::Responded);
+    check(&mut ledger, GUESS_CHECKS + 1);
+    assert_eq!(revoked(&ledger, &granted), granted);
+    assert_eq!(check(&mut ledger, 100), [0; 0]);
+}

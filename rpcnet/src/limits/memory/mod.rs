@@ -1,0 +1,121 @@
+//! The owner of a server's memory.
+//!
+//! The [`Ledger`] knows who holds memory and who waits for it, and applies the [`rules`]. This file locks it, wakes its
+//! waiters, and checks it at intervals while memory is short.
+
+mod ledger;
+mod rules;
+
+use std::{
+    mem,
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::Waker,
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+
+pub(crate) use ledger::{ConnectionId, HoldingId, Rank, Until};
+pub(crate) use rules::{MemoryLimits, Standing, Use, WhenFull, purpose_of};
+
+use super::eviction::Client;
+use crate::sys::runtime::{sleep, spawn};
+use ledger::StallRule;
+
+pub(super) type Ledger = ledger::Ledger<Weak<dyn Client>>;
+
+/// The memory of a server.
+pub(crate) struct Memory {
+    ledger: Mutex<Ledger>,
+    /// Copies the ledger's answer, so that most calls need no lock.
+    is_plentiful: AtomicBool,
+    /// Whether a task checks the ledger. Changes only while the ledger is locked.
+    is_short: AtomicBool,
+    check_interval: Duration,
+}
+
+impl Memory {
+    /// Creates the memory of a server whose clients must transfer `progress_bytes` within `stall_timeout`.
+    pub(super) fn new(limits: MemoryLimits, stall_timeout: Duration, progress_bytes: usize) -> Self {
+        let check_interval = (stall_timeout / CHECKS_MIN).min(CHECK_INTERVAL_MAX);
+        let checks = stall_timeout.div_duration_f64(check_interval).ceil() as u32;
+        Self {
+            ledger: Mutex::new(Ledger::new(limits, StallRule { checks, bytes: progress_bytes })),
+            is_plentiful: AtomicBool::new(true),
+            is_short: AtomicBool::new(false),
+            check_interval,
+        }
+    }
+
+    /// Returns whether so little is in use that every connection is within its share.
+    #[inline]
+    pub(crate) fn is_plentiful(&self) -> bool {
+        self.is_plentiful.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether calls wait for memory, or were refused recently. Only then are holdings revoked.
+    #[inline]
+    pub(crate) fn is_short(&self) -> bool {
+        self.is_short.load(Ordering::Relaxed)
+    }
+
+    /// Returns the bytes that all connections hold.
+    pub(crate) fn held(&self) -> usize {
+        self.ledger.lock().held()
+    }
+
+    /// Reads or changes the ledger.
+    pub(super) fn with<T>(self: &Arc<Self>, change: impl FnOnce(&mut Ledger) -> T) -> T {
+        let mut ledger = self.ledger.lock();
+        let result = change(&mut ledger);
+        if ledger.is_plentiful() != self.is_plentiful() {
+            self.is_plentiful.store(ledger.is_plentiful(), Ordering::Relaxed);
+        }
+        let needs_checks = ledger.is_short() && !self.is_short.swap(true, Ordering::Relaxed);
+        let wakers = mem::take(&mut ledger.wakers);
+        drop(ledger);
+        wakers.into_iter().for_each(Waker::wake);
+        if needs_checks {
+            spawn(Checker(Some(Arc::clone(self))).run());
+        }
+        result
+    }
+}
+
+/// Checks the ledger until the shortage is over. If its runtime ends first, the next change starts another one.
+struct Checker(Option<Arc<Memory>>);
+
+impl Checker {
+    async fn run(mut self) {
+        while let Some(memory) = &self.0 {
+            sleep(memory.check_interval).await;
+            let (closed, is_short) = memory.with(|ledger| {
+                let closed = ledger.check();
+                memory.is_short.store(ledger.is_short(), Ordering::Relaxed);
+                (closed, ledger.is_short())
+            });
+            for client in closed.iter().filter_map(Weak::upgrade) {
+                client.evict("client disconnected: other calls need memory, and its calls make no progress");
+            }
+            self.0.take_if(|_| !is_short);
+        }
+    }
+}
+
+impl Drop for Checker {
+    fn drop(&mut self) {
+        if let Some(memory) = &self.0 {
+            let _ledger = memory.ledger.lock();
+            memory.is_short.store(false, Ordering::Relaxed);
+        }
+    }
+}
+
+/// The time between two checks during a shortage, unless the stall timeout is short.
+const CHECK_INTERVAL_MAX: Duration = Duration::from_millis(500);
+
+/// The smallest number of checks within the stall timeout.
+const CHECKS_MIN: u32 = 4;

@@ -1,0 +1,263 @@
+//! A guard for memory that a connection holds.
+
+use std::{
+    future::poll_fn,
+    sync::{Arc, atomic::Ordering},
+    task::{self, Poll, Waker},
+};
+
+use super::{
+    Share,
+    memory::{HoldingId, Ledger, Rank, Standing, Until, Use, WhenFull, purpose_of},
+};
+use crate::{ErrorKind, Executed, RpcError};
+
+/// Memory that is reserved for a connection until the reservation is dropped.
+#[derive(Debug)]
+pub(crate) struct MemoryReservation {
+    share: Arc<Share>,
+    /// `None` while the reservation is empty, and does not wait.
+    holding: Option<HoldingId>,
+    bytes: usize,
+    until: Until,
+    /// The task that is woken if the reservation is granted or revoked.
+    waker: Option<Waker>,
+}
+
+impl MemoryReservation {
+    /// Creates an empty reservation.
+    pub(crate) fn new(share: &Arc<Share>, until: Until) -> Self {
+        Self { share: Arc::clone(share), holding: None, bytes: 0, until, waker: None }
+    }
+
+    /// Creates a reservation for bytes that the server still has to process, even beyond the client's share.
+    pub(crate) fn of_server(share: &Arc<Share>, usage: Use, bytes: usize) -> Self {
+        let mut reservation = Self::new(share, Until::Processed);
+        reservation.force(usage, bytes);
+        reservation
+    }
+
+    /// Reserves the memory that an open stream needs while it is idle.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Overloaded` if the client's share is used up.
+    pub(crate) fn of_stream(share: &Arc<Share>) -> Result<Self, RpcError> {
+        let mut reservation = Self::new(share, Until::Processed);
+        reservation.add(Use::Stream, STREAM_BYTES)?;
+        Ok(reservation)
+    }
+
+    pub(crate) fn share(&self) -> &Arc<Share> {
+        &self.share
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Adds `bytes`.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Overloaded` if the client's share is used up.
+    pub(crate) fn add(&mut self, usage: Use, bytes: usize) -> Result<(), RpcError> {
+        self.grow_to(usage, self.bytes + bytes)
+    }
+
+    /// Reserves at least `bytes`. Fails like [`add`](Self::add).
+    pub(crate) fn grow_to(&mut self, usage: Use, bytes: usize) -> Result<(), RpcError> {
+        if bytes <= self.bytes || self.resize(usage, bytes) {
+            return Ok(());
+        }
+        self.share.note_refusal();
+        Err(out_of_memory(&self.share))
+    }
+
+    /// Resizes the reservation to `bytes`. Returns `false` and leaves it unchanged if there is no room.
+    pub(crate) fn resize(&mut self, usage: Use, bytes: usize) -> bool {
+        self.resize_if_allowed(usage, bytes) || self.resize_by_eviction(usage, usage, bytes)
+    }
+
+    /// Like [`resize`](Self::resize), but never at the expense of another client.
+    pub(crate) fn resize_if_allowed(&mut self, usage: Use, bytes: usize) -> bool {
+        self.resize_if(usage, bytes, |standing, more| standing.allows(usage, more))
+    }
+
+    /// Resizes the reservation to a unary response of `bytes`. Returns `false` and releases all bytes if the response
+    /// must be discarded.
+    pub(crate) fn resize_for_response(&mut self, bytes: usize) -> bool {
+        // Small responses are bounded by the number of calls, so they need no accounting.
+        if bytes <= SMALL_MESSAGE_BYTES {
+            self.release();
+            return true;
+        }
+        let usage = Use::of_response(bytes);
+        let is_kept = self.resize_if(usage, bytes, |standing, more| standing.keeps_result(more))
+            || self.resize_by_eviction(usage, Use::Item, bytes);
+        if !is_kept {
+            self.release();
+        }
+        is_kept
+    }
+
+    /// Resizes the reservation, unless it grows and `is_allowed` returns `false` for the additional bytes.
+    pub(super) fn resize_if(
+        &mut self,
+        usage: Use,
+        bytes: usize,
+        is_allowed: impl FnOnce(Standing<'_>, usize) -> bool,
+    ) -> bool {
+        let more = bytes.saturating_sub(self.bytes);
+        self.resize_to(usage, |standing| (more == 0 || is_allowed(standing, more)).then_some(bytes))
+    }
+
+    /// Resizes the reservation to the size that `choose` returns, if any.
+    pub(super) fn resize_to(&mut self, usage: Use, choose: impl FnOnce(Standing<'_>) -> Option<usize>) -> bool {
+        let connection = self.share.in_ledger;
+        let chosen = self.with_holding(|ledger, holding| {
+            let bytes = choose(ledger.standing(connection))?;
+            ledger.set(holding, usage, bytes);
+            Some(bytes)
+        });
+        chosen.inspect(|bytes| self.set_bytes(*bytes)).is_some()
+    }
+
+    /// Takes memory from a much larger client, with the claim of work of the use `like`.
+    #[cold]
+    fn resize_by_eviction(&mut self, usage: Use, like: Use, bytes: usize) -> bool {
+        let has_room = self.share.makes_room(bytes - self.bytes, purpose_of(like));
+        has_room && self.resize_to(usage, |_| Some(bytes))
+    }
+
+    /// Resizes the reservation to `bytes`, even beyond the client's share. Far beyond it, the client is disconnected.
+    pub(crate) fn force(&mut self, usage: Use, bytes: usize) {
+        if bytes == 0 {
+            return self.release();
+        }
+        let grows = bytes > self.bytes;
+        let mut is_excessive = false;
+        self.resize_to(usage, |standing| {
+            is_excessive = grows && standing.is_excessive();
+            Some(bytes)
+        });
+        if is_excessive {
+            self.share.evict_for_excess();
+        }
+    }
+
+    /// Waits until an empty reservation has `bytes`. It keeps its place in the line until it is released.
+    pub(crate) fn poll_acquire(&mut self, usage: Use, bytes: usize, rank: Rank, cx: &task::Context<'_>) -> Poll<()> {
+        if self.bytes > 0 {
+            return Poll::Ready(());
+        }
+        let granted = self.with_holding(|ledger, holding| {
+            ledger.set_waker(holding, cx.waker());
+            ledger.wait(holding, usage, bytes, rank).then(|| ledger.bytes(holding))
+        });
+        self.waker = Some(cx.waker().clone());
+        let Some(bytes) = granted else {
+            self.share.log_shortage();
+            return Poll::Pending;
+        };
+        self.set_bytes(bytes);
+        Poll::Ready(())
+    }
+
+    /// Waits like [`poll_acquire`](Self::poll_acquire).
+    pub(crate) async fn acquire(&mut self, usage: Use, bytes: usize, rank: Rank) {
+        poll_fn(|cx| self.poll_acquire(usage, bytes, rank, cx)).await;
+    }
+
+    /// Returns `Ready` when other calls need the memory, because the reservation has stalled or was a wrong guess.
+    pub(crate) fn poll_revoked(&mut self, cx: &task::Context<'_>) -> Poll<()> {
+        let is_registered = self.waker.as_ref().is_some_and(|waker| waker.will_wake(cx.waker()));
+        if is_registered && !self.share.accounts.memory.is_short() {
+            return Poll::Pending;
+        }
+        self.waker = Some(cx.waker().clone());
+        let Some(holding) = self.holding else { return Poll::Pending };
+        let is_revoked = self.share.accounts.memory.with(|ledger| {
+            ledger.set_waker(holding, cx.waker());
+            ledger.is_revoked(holding)
+        });
+        if is_revoked { Poll::Ready(()) } else { Poll::Pending }
+    }
+
+    /// Records that the client has sent or acknowledged `bytes`.
+    pub(crate) fn record_progress(&self, bytes: usize) {
+        self.share.progress.record(bytes);
+        let memory = &self.share.accounts.memory;
+        if let Some(holding) = self.holding.filter(|_| memory.is_short()) {
+            memory.with(|ledger| ledger.record_progress(holding, bytes));
+        }
+    }
+
+    /// Sets the event that the memory waits for.
+    pub(crate) fn set_until(&mut self, until: Until) {
+        if until == self.until {
+            return;
+        }
+        let bytes = self.bytes;
+        self.set_bytes(0);
+        self.until = until;
+        self.set_bytes(bytes);
+        if let Some(holding) = self.holding {
+            self.share.accounts.memory.with(|ledger| ledger.set_until(holding, until));
+        }
+    }
+
+    /// Releases all bytes, or the place in the line.
+    pub(crate) fn release(&mut self) {
+        if let Some(holding) = self.holding.take() {
+            self.share.accounts.memory.with(|ledger| ledger.remove(holding));
+            self.set_bytes(0);
+        }
+    }
+
+    fn with_holding<T>(&mut self, change: impl FnOnce(&mut Ledger, HoldingId) -> T) -> T {
+        let Self { share, holding, until, waker, .. } = self;
+        share.accounts.memory.with(|ledger| {
+            let id = *holding.get_or_insert_with(|| {
+                let id = ledger.add(share.in_ledger, *until);
+                waker.iter().for_each(|waker| ledger.set_waker(id, waker));
+                id
+            });
+            change(ledger, id)
+        })
+    }
+
+    fn set_bytes(&mut self, bytes: usize) {
+        let before = std::mem::replace(&mut self.bytes, bytes);
+        if self.until == Until::Transferred && bytes != before {
+            // If the size has decreased, the difference wraps around, so that adding it subtracts.
+            self.share.progress.waiting.fetch_add(bytes.wrapping_sub(before), Ordering::Relaxed);
+        }
+        if bytes < before {
+            self.share.notify();
+        }
+    }
+}
+
+impl Drop for MemoryReservation {
+    fn drop(&mut self) {
+        self.release();
+    }
+}
+
+/// Returns the error for a request that there is no memory for.
+pub(crate) fn out_of_memory(share: &Share) -> RpcError {
+    let message = match share.limits().when_full() {
+        WhenFull::Wait => crate::proto::BUDGET_FULL,
+        WhenFull::Refuse => "the server has no memory left for the request: increase `with_max_memory_for_messages`",
+    };
+    RpcError::new(ErrorKind::Overloaded, Executed::Maybe, message)
+}
+
+/// The memory in bytes of an idle streaming call: s2n-quic's state and first buffer, the task, and the handler.
+/// Measured with `benches/attacks`, `idle-streams`.
+pub(crate) const STREAM_BYTES: usize = 8 * 1024;
+
+/// The size in bytes up to which messages are not counted. With the default of 4,096 calls per connection, they take 4
+/// MiB at most.
+pub(crate) const SMALL_MESSAGE_BYTES: usize = 1024;

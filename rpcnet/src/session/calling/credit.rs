@@ -1,0 +1,69 @@
+//! The credit of the calling half's streams.
+
+use std::sync::Arc;
+
+use crate::{
+    call::{ClientMemory, StreamingCall},
+    carrier::{
+        Windows,
+        credit::{Credits, Receiver, WindowPool},
+    },
+    channel::RequestCredit,
+    proto::{Flow, Hello},
+};
+
+/// The state of credit on one connection.
+pub(super) struct Credit {
+    pub(super) grants: Arc<Credits>,
+    server: Hello,
+    /// The windows of the streams of responses.
+    pool: Arc<WindowPool>,
+    window_max: usize,
+}
+
+impl Credit {
+    pub(super) fn new(server: Hello, windows: Windows) -> Self {
+        let pool = WindowPool::new(windows.connection as usize);
+        Self { grants: Arc::default(), server, pool, window_max: windows.stream as usize }
+    }
+
+    pub(super) fn limits_requests(&self) -> bool {
+        self.server.limits_requests()
+    }
+
+    /// Returns the field with which a unary request of `bytes` is sent on a stream of its own.
+    pub(super) fn flow_of_request(&self, bytes: usize, waits: bool) -> Flow {
+        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
+        match (self.server.limits_requests(), waits) {
+            (false, _) => Flow::None,
+            (true, false) => Flow::Size(bytes),
+            (true, true) => Flow::Waiting(bytes),
+        }
+    }
+
+    /// Returns the rules for the requests of a streaming call. `send_buffer_bytes` is the size of the carrier's buffer.
+    pub(super) fn of_requests(&self, call: &StreamingCall, send_buffer_bytes: usize) -> RequestCredit<'_> {
+        match (self.server.obeys_credit(), self.server.limits_requests()) {
+            (false, _) => RequestCredit::Unsupported,
+            (true, false) => RequestCredit::Reports(&self.grants),
+            // A director leaves the requests in its server, which counts them.
+            (true, true) if call.forwarded_requests.is_some() => RequestCredit::Limits(&self.grants, 0),
+            (true, true) => RequestCredit::Limits(&self.grants, send_buffer_bytes),
+        }
+    }
+
+    /// Opens the window for the responses on a stream, and returns the field that announces it. If the peer is a
+    /// client, the window counts towards its `share`.
+    pub(super) fn of_responses(&self, stream: u64, share: Option<&Arc<dyn ClientMemory>>) -> (Option<Receiver>, Flow) {
+        if !self.server.obeys_credit() {
+            return (None, Flow::None);
+        }
+        let memory = self.pool.window(share.map(|share| Arc::clone(share).reserve_window()));
+        let mut receiver = Receiver::new(&self.grants, (stream, 0), memory, self.window_max);
+        if self.pool.is_plentiful() {
+            receiver.open();
+        }
+        let flow = Flow::Credit(u32::try_from(receiver.window()).unwrap_or(u32::MAX));
+        (Some(receiver), flow)
+    }
+}

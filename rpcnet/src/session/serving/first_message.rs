@@ -1,0 +1,176 @@
+//! Reads the request of a unary call that has a stream of its own, or the arguments of a streaming call.
+
+use std::{cmp::Reverse, sync::Arc};
+
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use super::{Session, incoming, sleep_until_some};
+use crate::{
+    ErrorKind, RpcError,
+    carrier::{FrameReceiver, SendStream},
+    codec::{Body, decompress},
+    dispatch::AdmittedCall,
+    limits::{CallCharge, MemoryReservation, Rank, Until, Use},
+    proto::{Compression, Flow, FrameKind, Status, UNANNOUNCED_BYTES_MAX, frame_header},
+    service::Reply,
+};
+
+/// The properties of a call that decide how its first message is read.
+pub(super) struct FirstMessage<'a> {
+    session: &'a Arc<Session>,
+    deadline: Option<Instant>,
+    rank: Rank,
+    is_forwarded: bool,
+    flow: Flow,
+    compression: Compression,
+}
+
+impl<'a> FirstMessage<'a> {
+    pub(super) fn new(
+        session: &'a Arc<Session>,
+        call: &AdmittedCall<'_>,
+        flow: Flow,
+        compression: Compression,
+    ) -> Self {
+        let rank = Rank::Priority(Reverse(call.metadata.priority().unwrap_or(0)));
+        Self { session, deadline: call.deadline, rank, is_forwarded: call.route.workers.is_some(), flow, compression }
+    }
+
+    /// Reads the message and decompresses it, unless the deadline passes or the server stops. The inner error is a reply
+    /// that refuses the call, and the outer one a failure of the stream.
+    pub(super) async fn read(
+        &self,
+        (frames, send): (&mut FrameReceiver, &mut SendStream),
+        mut permit: CallCharge,
+        forwarded: &mut MemoryReservation,
+    ) -> Result<Result<(Body, CallCharge), Reply>, RpcError> {
+        let session = self.session;
+        permit.memory.set_until(Until::Transferred);
+        let read = tokio::select! {
+            biased;
+            read = self.receive(frames, send, &mut permit.memory, forwarded) => read,
+            () = sleep_until_some(self.deadline) => {
+                let waited = permit.memory.bytes() == 0;
+                return Ok(Err(Reply::status(Status::Expired, if waited { WAITED_FOR_MEMORY } else { "" })));
+            }
+            // The handler has not run, so the client can retry on another server.
+            () = session.host.accounts.life.stopped() => return Ok(Err(Reply::status(Status::Draining, ""))),
+        };
+        // From here on, any delay is caused by the handler, not by the client.
+        permit.memory.set_until(Until::Processed);
+        if permit.memory.bytes() <= 1 {
+            permit.memory.release();
+        }
+        // Other clients could be refused while the request also counts as unread data.
+        session.share.release_read();
+        let read = match read.inspect(|message| session.message_bytes.add(message.len(), 0)) {
+            Ok(message) if self.compression != Compression::None => {
+                let Some(read) = self.decompress(message, permit).await else { return Ok(Err(Reply::dropped(false))) };
+                read
+            }
+            read => read.map(|message| (message, permit)),
+        };
+        let error = match read {
+            Ok(read) => return Ok(Ok(read)),
+            Err(error) => error,
+        };
+        let status = match error.kind() {
+            ErrorKind::Overloaded => Status::Overloaded,
+            ErrorKind::MessageTooLarge => Status::RequestTooLarge,
+            ErrorKind::Serialization => Status::MalformedRequest,
+            _ => return Err(error),
+        };
+        Ok(Err(Reply::status(status, error.to_string())))
+    }
+
+    async fn receive(
+        &self,
+        frames: &mut FrameReceiver,
+        send: &mut SendStream,
+        memory: &mut MemoryReservation,
+        forwarded: &mut MemoryReservation,
+    ) -> Result<Body, RpcError> {
+        let share = &self.session.share;
+        let mut uncounted = 0;
+        match self.flow {
+            Flow::Waiting(size) => {
+                self.wait_for_memory(size as usize, frames, memory).await?;
+                send.send(Bytes::copy_from_slice(&frame_header(FrameKind::Continue, 0))).await?;
+            }
+            Flow::Size(size) if share.can_wait() => {
+                let size = self.checked(size as usize)?;
+                memory.grow_to(Use::of_request(size), size)?;
+            }
+            _ if frames.read_ahead.is_some() => {
+                count_as_awaited(memory);
+                let size = incoming::announced_size(share, frames).await?;
+                uncounted = if share.can_wait() { UNANNOUNCED_BYTES_MAX } else { 0 };
+                if let Some(size) = size.filter(|_| share.can_wait()) {
+                    memory.release();
+                    self.wait_for_memory(size, frames, memory).await?;
+                    frames.grant_message(size);
+                }
+            }
+            _ => {}
+        }
+        let is_forwarded = self.is_forwarded && !share.can_wait();
+        let usage = |bytes| {
+            if is_forwarded {
+                // The requests of a burst arrive interleaved, so none of them reaches the director's queue early.
+                forwarded.resize_if_allowed(Use::Forwarded, bytes);
+            }
+            Use::of_request(bytes)
+        };
+        count_as_awaited(memory);
+        incoming::message(share, frames, memory, uncounted, usage).await?.ok_or_else(|| FrameKind::End.unexpected())
+    }
+
+    /// Reserves the memory of the whole message. Waits for it, unless the user has set a maximum.
+    async fn wait_for_memory(
+        &self,
+        size: usize,
+        frames: &mut FrameReceiver,
+        memory: &mut MemoryReservation,
+    ) -> Result<(), RpcError> {
+        let size = self.checked(size)?.max(1);
+        if !self.session.share.can_wait() {
+            return memory.grow_to(Use::of_request(size), size);
+        }
+        tokio::select! {
+            biased;
+            () = memory.acquire(Use::of_request(size), size, self.rank) => Ok(()),
+            error = frames.failed() => Err(error),
+        }
+    }
+
+    fn checked(&self, size: usize) -> Result<usize, RpcError> {
+        let bytes_max = self.session.share.limits().message_bytes_max;
+        if size <= bytes_max { Ok(size) } else { Err(RpcError::message_too_large(bytes_max)) }
+    }
+
+    /// Decompresses the message in a task. Returns `None` if the task was dropped.
+    async fn decompress(&self, message: Body, mut permit: CallCharge) -> Option<Result<(Body, CallCharge), RpcError>> {
+        let session = Arc::clone(self.session);
+        let compression = self.compression;
+        // The task owns the permit, so that its memory counts until it has ended.
+        let task = self.session.host.application.spawn(async move {
+            let bytes_max = session.share.limits().message_bytes_max;
+            let reserve = |length: usize| permit.memory.grow_to(Use::of_request(length), length);
+            let work = || decompress(message, compression, bytes_max, reserve);
+            let message = session.host.run_compression(&session.share, work).await?;
+            Ok((message, permit))
+        });
+        task.await.ok()
+    }
+}
+
+/// Reserves at least one byte, so that the client counts as stalled if it sends nothing.
+fn count_as_awaited(memory: &mut MemoryReservation) {
+    if memory.bytes() == 0 {
+        memory.force(Use::SmallRequest, 1);
+    }
+}
+
+/// The description of a call that has expired in the line for memory.
+const WAITED_FOR_MEMORY: &str = "the call was waiting for memory: see `with_memory_budget`";
