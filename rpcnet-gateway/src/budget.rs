@@ -12,10 +12,11 @@ use std::{
 use parking_lot::Mutex;
 use rpcnet::RemoteCaller;
 
-/// A limited resource. An address may use as much as it leaves free, so at most half.
+/// A limited resource. An address may use a multiple of what it leaves free.
 #[derive(Debug)]
 pub struct Budget {
     max: usize,
+    multiple: usize,
     used: AtomicUsize,
     accounts: Mutex<HashMap<Option<IpAddr>, Weak<Account>>>,
 }
@@ -46,9 +47,18 @@ pub struct Charge {
 pub struct Exhausted;
 
 impl Budget {
-    /// Creates a budget of which nothing is used.
+    /// Creates a budget of which an address may use half.
     pub fn new(max: usize) -> Arc<Self> {
-        Arc::new(Self { max, used: AtomicUsize::new(0), accounts: Mutex::default() })
+        Self::with_multiple(max, 1)
+    }
+
+    /// Creates a budget of which an address may use most, because it can be a proxy with many clients.
+    pub fn for_shared_addresses(max: usize) -> Arc<Self> {
+        Self::with_multiple(max, SHARED_ADDRESS_MULTIPLE)
+    }
+
+    fn with_multiple(max: usize, multiple: usize) -> Arc<Self> {
+        Arc::new(Self { max, multiple, used: AtomicUsize::new(0), accounts: Mutex::default() })
     }
 
     /// Returns the account of a client's address.
@@ -86,7 +96,7 @@ impl Account {
     /// Returns how much the account may use while all accounts use `total`.
     fn share(&self, total: usize) -> usize {
         match self.owner {
-            Owner::Address => self.budget.max.saturating_sub(total),
+            Owner::Address => self.budget.max.saturating_sub(total).saturating_mul(self.budget.multiple),
             Owner::Everyone => self.budget.max,
         }
     }
@@ -130,3 +140,6 @@ impl Drop for Charge {
         self.shrink_to(0);
     }
 }
+
+/// Gives an address up to 16/17, as a server does.
+const SHARED_ADDRESS_MULTIPLE: usize = 16;

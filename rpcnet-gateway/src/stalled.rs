@@ -1,25 +1,32 @@
 //! Limits the number of streams whose clients do not read.
 //!
-//! The server continues to send until the window of such a stream is full. All calls share the window of the channel's
-//! connection, so too many of these streams would block the others.
+//! A server without credit continues to send until the window of such a stream is full. All calls share the window of
+//! the channel's connection, so too many of these streams would block the others.
 
 use std::{collections::VecDeque, pin::pin, time::Duration};
 
 use parking_lot::Mutex;
+use rpcnet::ResponseStream;
 use tokio::{sync::oneshot, time::timeout};
 
 /// The streams that wait for their clients.
 #[derive(Debug)]
 pub struct StalledStreams {
-    max: usize,
+    /// The limit that the user has set. It also applies to streams with credit.
+    max: Option<usize>,
     /// Dropping a sender evicts its stream.
     oldest_first: Mutex<VecDeque<oneshot::Sender<()>>>,
 }
 
 impl StalledStreams {
-    /// Permits `max` waiting streams.
-    pub fn new(max: usize) -> Self {
+    /// Permits `max` waiting streams, or else the default number of those without credit.
+    pub fn new(max: Option<usize>) -> Self {
         Self { max, oldest_first: Mutex::default() }
+    }
+
+    /// Returns whether a stream must wait with [`StalledStreams::wait`].
+    pub fn limits<T, E>(&self, stream: &ResponseStream<T, E>) -> bool {
+        self.max.is_some() || stream.can_block_others()
     }
 
     /// Waits until a client has `read`. Returns `None` if its stream is evicted first.
@@ -40,7 +47,7 @@ impl StalledStreams {
         let mut streams = self.oldest_first.lock();
         streams.retain(|stream| !stream.is_closed());
         streams.push_back(sender);
-        if streams.len() > self.max {
+        if streams.len() > self.max.unwrap_or(STALLED_MAX) {
             streams.pop_front();
         }
         evicted
@@ -51,6 +58,9 @@ impl StalledStreams {
 /// receive a large response usually pause for less time.
 pub const UNREAD_MIN: Duration = Duration::from_secs(1);
 
+/// The default limit. Each stream can occupy 1 MiB of the connection's window.
+const STALLED_MAX: usize = 16;
+
 #[cfg(test)]
 mod tests {
     use tokio::time::sleep;
@@ -59,7 +69,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn evicts_the_longest_waiting_stream_beyond_the_limit() {
-        let stalled = StalledStreams::new(2);
+        let stalled = StalledStreams::new(Some(2));
         let survives = async |start_ms: u64, pause_ms: u64| {
             sleep(Duration::from_millis(start_ms)).await;
             stalled.wait(sleep(Duration::from_millis(pause_ms))).await.is_some()

@@ -162,7 +162,7 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
     /// Sets the memory in bytes for the messages of all calls (default: 512 MiB, or 16 times the maximum request size
     /// if that is more). Each call also counts 16 KiB.
     ///
-    /// An IP address may use as much as it leaves free. Beyond that, its calls fail with `RESOURCE_EXHAUSTED`.
+    /// An IP address may use 16/17 of the default, and half of a value that is set. Beyond that, its calls fail with `RESOURCE_EXHAUSTED`.
     pub fn with_max_memory_for_messages(mut self, bytes: usize) -> Self {
         self.settings.memory_bytes_max = Some(bytes);
         self
@@ -191,13 +191,13 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
         self
     }
 
-    /// Sets how many streams from remote servers may wait for clients that have not read for a second (default: 16).
-    /// Beyond it, the stream that has waited longest ends with `RESOURCE_EXHAUSTED`.
+    /// Sets how many streams from remote servers may wait for clients that have not read for a second. Beyond it, the
+    /// stream that has waited longest ends with `RESOURCE_EXHAUSTED`.
     ///
-    /// Each waiting stream can occupy 1 MiB of the
-    /// [window](rpcnet::ClientConfigBuilder::with_connection_window_size) that all calls to its server share.
+    /// By default, only the streams from servers of 0.2.2 and earlier are limited, to 16. Each of them can occupy 1 MiB
+    /// of the [window](rpcnet::ClientConfigBuilder::with_connection_window_size) that all calls to its server share.
     pub fn with_max_stalled_streams(mut self, streams: usize) -> Self {
-        self.settings.stalled_streams_max = streams;
+        self.settings.stalled_streams_max = Some(streams);
         self
     }
 

@@ -18,7 +18,7 @@ pub(crate) struct Settings {
     pub(crate) calls_per_connection_max: u32,
     /// `None` selects the default of `rpcnet-protobuf`.
     pub(crate) depth_max: Option<u16>,
-    pub(crate) stalled_streams_max: usize,
+    pub(crate) stalled_streams_max: Option<usize>,
     pub(crate) stall_timeout: Duration,
     pub(crate) idle_timeout: Duration,
     /// `None` selects the default of the channel.
@@ -37,7 +37,7 @@ impl Default for Settings {
             max_connections: 10_000,
             calls_per_connection_max: 1024,
             depth_max: None,
-            stalled_streams_max: 16,
+            stalled_streams_max: None,
             stall_timeout: Duration::from_secs(30),
             idle_timeout: Duration::from_secs(300),
             default_timeout: None,
@@ -50,7 +50,7 @@ impl Default for Settings {
 
 impl Settings {
     /// Returns the maximum size of a message as MessagePack, which adds the names of fields and their zeros. It may
-    /// take the half of the memory that one address may use.
+    /// take half of the memory.
     pub(crate) fn transcoded_bytes_max(&self) -> usize {
         self.largest_requests_bytes().max(self.memory_bytes() / 2)
     }
@@ -85,7 +85,10 @@ impl State {
         let drain = Drain::default();
         let default_timeout = settings.default_timeout.or(server.as_ref().map(LocalServer::timeout_max));
         Self {
-            memory: Budget::new(settings.memory_bytes()),
+            memory: match settings.memory_bytes_max {
+                Some(bytes) => Budget::new(bytes),
+                None => Budget::for_shared_addresses(settings.memory_bytes()),
+            },
             compression: gzip::registry(),
             metadata_bytes_max: if server.is_some() { Metadata::LOCAL_BYTES_MAX } else { Metadata::MAX_BYTES },
             stalled: server.is_none().then(|| Arc::new(StalledStreams::new(settings.stalled_streams_max))),

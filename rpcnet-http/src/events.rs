@@ -84,7 +84,9 @@ async fn pump<C>(
     sender: mpsc::Sender<Bytes>,
 ) -> Result<(), Problem> {
     loop {
-        let Some(Ok(room)) = state.stalled.wait(sender.reserve()).await else {
+        let room = sender.reserve();
+        let room = if state.stalled.limits(&items) { state.stalled.wait(room).await } else { Some(room.await) };
+        let Some(Ok(room)) = room else {
             let message = "the client does not read the stream: see `GatewayBuilder::with_max_stalled_streams`";
             let problem = Problem::new(StatusCode::INTERNAL_SERVER_ERROR, ErrorKind::Overloaded, message);
             return Err(problem.with_executed(Executed::Yes));

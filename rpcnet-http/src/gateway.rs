@@ -212,15 +212,13 @@ impl<C: Channel> GatewayBuilder<C> {
         self
     }
 
-    /// Sets how many event streams may wait for clients that have not read for a second (default: 16). Beyond it, the
-    /// stream that has waited longest ends with an error of the kind `OVERLOADED`.
+    /// Sets how many event streams may wait for clients that have not read for a second. Beyond it, the stream that has
+    /// waited longest ends with an error of the kind `OVERLOADED`.
     ///
-    /// Each waiting stream can occupy 1 MiB of the channel's window and 1 MiB of the server's memory, which all calls
-    /// share. For more than 24, increase
-    /// [`with_connection_window_size`](rpcnet::ClientConfigBuilder::with_connection_window_size) and
-    /// [`with_max_memory_for_messages`](rpcnet::ServerConfigBuilder::with_max_memory_for_messages) in proportion.
+    /// By default, only the streams from servers of 0.2.2 and earlier are limited, to 16. Each of them can occupy 1 MiB
+    /// of the [window](rpcnet::ClientConfigBuilder::with_connection_window_size) that all calls to its server share.
     pub fn with_max_stalled_streams(mut self, streams: usize) -> Self {
-        self.settings.stalled_streams_max = streams;
+        self.settings.stalled_streams_max = Some(streams);
         self
     }
 

@@ -14,7 +14,7 @@ pub(crate) struct Settings {
     /// `None` selects the default, which depends on `streams_max`.
     pub(crate) max_connections: Option<usize>,
     pub(crate) streams_max: usize,
-    pub(crate) stalled_streams_max: usize,
+    pub(crate) stalled_streams_max: Option<usize>,
     pub(crate) idle_timeout: Duration,
     pub(crate) browsers: BrowserPolicy,
     /// The headers that become metadata.
@@ -36,7 +36,7 @@ impl Default for Settings {
             request_bytes_max: 1 << 20,
             max_connections: None,
             streams_max: 1000,
-            stalled_streams_max: 16,
+            stalled_streams_max: None,
             idle_timeout: Duration::from_secs(30),
             browsers: BrowserPolicy::default(),
             default_timeout: None,

@@ -100,7 +100,8 @@ impl<C: Channel> Call<C> {
             Box::new(move |arguments, item| method.next_arguments(arguments, item))
         });
         let started = self.client().server_streaming(arguments, advance).await;
-        self.streamed_response(batched(started))
+        let started = self.batched(started);
+        self.streamed_response(started)
     }
 
     pub(crate) async fn client_streaming(
@@ -140,7 +141,8 @@ impl<C: Channel> Call<C> {
     ) -> Result<Result<Items, RpcError>, ConnectError> {
         let arguments = self.first_arguments(&mut messages, since).await?;
         let requests = self.requests(messages);
-        Ok(batched(self.client().bidirectional(arguments, requests).await))
+        let started = self.client().bidirectional(arguments, requests).await;
+        Ok(self.batched(started))
     }
 
     fn client(&self) -> DynamicClient<'_, C> {
@@ -212,6 +214,17 @@ impl<C: Channel> Call<C> {
         Ok(Response { headers, ..Response::new(body(self.responses(items, trailers), exchange)) })
     }
 
+    fn batched(
+        &self,
+        started: Result<__internal::dynamic::EncodedStream, CallError<Infallible>>,
+    ) -> Result<Items, RpcError> {
+        let stream = started.map_err(|CallError::Rpc(error)| error)?;
+        Ok(match self.exchange.state.stalled.as_ref().filter(|stalled| stalled.limits(&stream)) {
+            Some(stalled) => items::evictable(batch::collect(stream), Arc::clone(stalled)),
+            None => batch::collect(stream),
+        })
+    }
+
     fn response_fields(&self) -> ResponseFields {
         ResponseFields::of(&self.response_metadata.get())
     }
@@ -252,10 +265,6 @@ impl<C: Channel> Call<C> {
             None => errors::of_call(&self.method, error),
         }
     }
-}
-
-fn batched(started: Result<__internal::dynamic::EncodedStream, CallError<Infallible>>) -> Result<Items, RpcError> {
-    started.map(batch::collect).map_err(|CallError::Rpc(error)| error)
 }
 
 /// Returns the body of a stream of responses, which a shutdown cancels.

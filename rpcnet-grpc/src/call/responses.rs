@@ -13,7 +13,7 @@ use super::Call;
 use crate::{
     batch::{Batch, Items},
     exchange::{EXCHANGE_BYTES, counted},
-    items::{self, Responses},
+    items::Responses,
     metadata::ResponseFields,
 };
 
@@ -32,11 +32,7 @@ enum Progress {
 
 impl<C: Channel> Call<C> {
     /// Returns the items in envelopes. They end with `trailers`, and with the metadata that the handler has added later.
-    pub(super) fn responses(self, items: Items, mut trailers: HeaderMap) -> Responses<Bytes> {
-        let mut items = match &self.exchange.state.stalled {
-            Some(stalled) => items::evictable(items, Arc::clone(stalled)),
-            None => items,
-        };
+    pub(super) fn responses(self, mut items: Items, mut trailers: HeaderMap) -> Responses<Bytes> {
         let mut progress = Progress::BetweenBatches;
         Box::pin(stream::poll_fn(move |cx| {
             let mut envelopes = Vec::new();
