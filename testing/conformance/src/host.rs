@@ -7,7 +7,7 @@ use std::{net::SocketAddr, process::ExitCode, sync::OnceLock};
 
 use rpcnet::Client;
 
-use crate::{Outcome, cases, dialer::DialerClient, reverse, runner, server};
+use crate::{Outcome, case::Case, dialer::DialerClient, reverse, runner, server};
 
 static DIALER: OnceLock<DialerClient<Client>> = OnceLock::new();
 
@@ -17,10 +17,10 @@ pub(crate) fn dialer() -> Option<&'static DialerClient<Client>> {
 }
 
 /// Runs the role `host`.
-pub(crate) async fn run(names: &[&str]) -> Outcome<ExitCode> {
+pub(crate) async fn run(cases: &[Case<SocketAddr>], names: &[&str]) -> Outcome<ExitCode> {
     let host = reverse::calling_server(false).await?;
     server::announce(&host)?;
     let program = host.wait_for_peer(|_| true).await.ok_or("the server has stopped")?;
     DIALER.get_or_init(|| DialerClient::new(program.client));
-    runner::run(&cases::basic(), names, SocketAddr::from(([127, 0, 0, 1], 0))).await
+    runner::run(cases, names, SocketAddr::from(([127, 0, 0, 1], 0))).await
 }

@@ -25,14 +25,18 @@ use std::{
     env,
     error::Error,
     io::{self, Write},
+    net::SocketAddr,
     process::ExitCode,
 };
+
+use case::Case;
 
 type Outcome<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
 
 const USAGE: &str = "usage:
   conformance server [ADDRESS]          serve on a loopback address, by default on a free port
   conformance client ADDRESS [CASE...]  run cases against a server
+  conformance client ADDRESS --flow     run the cases that need credit; also with `host`
   conformance client --list
   conformance host [CASE...]            run the basic cases against a program that dials in
   conformance host --list
@@ -59,12 +63,16 @@ async fn run(arguments: &[&str]) -> Outcome<ExitCode> {
         ["client", "--list"] => runner::list(&cases::all())?,
         ["client", address, ref names @ ..] => {
             let address = address.parse().map_err(|_| format!("`{address}` is not an IP address with a port"))?;
-            return runner::run(&cases::all(), names, address).await;
+            let (cases, names) = select(cases::all(), names);
+            return runner::run(&cases, names, address).await;
         }
         #[cfg(feature = "carriers")]
         ["host", "--list"] => runner::list(&cases::basic())?,
         #[cfg(feature = "carriers")]
-        ["host", ref names @ ..] => return host::run(names).await,
+        ["host", ref names @ ..] => {
+            let (cases, names) = select(cases::basic(), names);
+            return host::run(&cases, names).await;
+        }
         #[cfg(not(feature = "basic"))]
         ["pair", "--list"] => runner::list(&pair::all())?,
         #[cfg(not(feature = "basic"))]
@@ -79,4 +87,12 @@ async fn run(arguments: &[&str]) -> Outcome<ExitCode> {
         _ => return Err(USAGE.into()),
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the cases that `arguments` choose from, and the chosen names.
+fn select<'a>(usual: Vec<Case<SocketAddr>>, arguments: &'a [&'a str]) -> (Vec<Case<SocketAddr>>, &'a [&'a str]) {
+    match arguments {
+        ["--flow", names @ ..] => (cases::flow::CASES.to_vec(), names),
+        names => (usual, names),
+    }
 }

@@ -15,7 +15,7 @@ use std::{
 fn all_cases_pass_on_each_carrier() {
     thread::scope(|scope| {
         for carrier in ["tcp", "wss", "stream"].into_iter().chain(cfg!(unix).then_some("unix")) {
-            scope.spawn(move || run_cases(carrier, "forward"));
+            scope.spawn(move || run_cases(carrier, "forward", &[]));
         }
     });
 }
@@ -23,7 +23,15 @@ fn all_cases_pass_on_each_carrier() {
 #[test]
 fn all_cases_pass_on_each_carrier_if_the_called_side_connects() {
     for carrier in ["quic", "tcp", "wss", "stream"].into_iter().chain(cfg!(unix).then_some("unix")) {
-        run_cases(carrier, "reverse");
+        run_cases(carrier, "reverse", &[]);
+    }
+}
+
+#[test]
+fn flow_cases_pass_in_both_directions() {
+    for carrier in ["quic", "tcp"] {
+        run_cases(carrier, "forward", &["--flow"]);
+        run_cases(carrier, "reverse", &["--flow"]);
     }
 }
 
@@ -38,7 +46,7 @@ fn login_cases_pass_with_the_same_build() {
     assert!(pair.status.success() && out.contains("pass login_of_connection"), "{out}{errors}");
 }
 
-fn run_cases(carrier: &str, direction: &str) {
+fn run_cases(carrier: &str, direction: &str, arguments: &[&str]) {
     let directory = tempfile::tempdir().expect("a directory");
     let command = |role| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_conformance"));
@@ -47,9 +55,10 @@ fn run_cases(carrier: &str, direction: &str) {
     };
     let mut server = command("server").stdout(Stdio::piped()).spawn().expect("a process");
     let address = BufReader::new(server.stdout.take().expect("piped")).lines().next().and_then(Result::ok);
-    let client = command("client").arg(address.unwrap_or_default()).output();
+    let client = command("client").arg(address.unwrap_or_default()).args(arguments).output();
     server.kill().and_then(|()| server.wait()).expect("it ends");
     let client = client.expect("a process");
     let [out, errors] = [&client.stdout, &client.stderr].map(|bytes| String::from_utf8_lossy(bytes));
-    assert!(client.status.success() && out.contains("pass go_away"), "{carrier}:\n{out}{errors}");
+    let last = if arguments.is_empty() { "pass go_away" } else { "pass full_budget_makes_senders_wait" };
+    assert!(client.status.success() && out.contains(last), "{carrier}, {direction}:\n{out}{errors}");
 }

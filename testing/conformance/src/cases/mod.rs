@@ -1,6 +1,7 @@
 //! The cases of the role `client`. Each one opens its own connections.
 
 mod calls;
+pub(crate) mod flow;
 mod lifetime;
 mod messages;
 #[cfg(not(feature = "basic"))]
