@@ -185,25 +185,22 @@ export class Client {
     const { definition } = method;
     if (definition.requests) return this.stream(method, args, options, items).started as Promise<R>;
     const call = new Call(self.#calls, method, options);
-    let message: Uint8Array;
     try {
-      message = encode(definition.args, args, "no");
-      if (message.length <= PART_BYTES_MAX) {
-        const steps: Steps<Response, R> = {
-          send: (attempt) => attempt.caller.unary(attempt, message),
-          accept: (response) => decode(definition.response, call.check(response)),
-        };
-        return await intercept(call, args, () => repeat(call, self.#connector, steps));
-      }
+      const message = encode(definition.args, args, "no");
+      const steps: Steps<Response, R> = {
+        send: (attempt) =>
+          message.length > PART_BYTES_MAX || call.waitsForMemory
+            ? attempt.caller.unaryOnStream(attempt, message)
+            : attempt.caller.unary(attempt, message),
+        accept: (response) => decode(definition.response, call.check(response)),
+      };
+      return await intercept(call, args, () => repeat(call, self.#connector, steps));
     } catch (error) {
       call.end(error);
       throw call.explain(error, new Error());
     } finally {
       call.end();
     }
-    // A large request needs a stream of its own.
-    const large = new Call(self.#calls, method, options);
-    return new StreamingCall(large, self.#connector, args, items, message).started as Promise<R>;
   }
 
   /** Calls a method that returns a stream. Generated clients call this. */

@@ -5,7 +5,7 @@ import { cancelled, RpcError, withExecuted } from "./errors.js";
 import { ATTEMPTS_MAX, verdictOn } from "./lifecycle/retries.js";
 import { Attempt, type Call } from "./session/call.js";
 import type { Caller } from "./session/caller.js";
-import { Stopped } from "./session/statuses.js";
+import { BudgetFull, Stopped } from "./session/statuses.js";
 
 const KEEPS_LOSING = "the call keeps losing its server: ";
 const OVERTAKEN = cancelled(); // Stops the slower attempt, whose error is discarded.
@@ -22,7 +22,7 @@ export interface Steps<Reply, Result> {
 
 /** Makes attempts until one succeeds, or the retry table says that the call fails. */
 export async function repeat<Reply, Result>(call: Call, connector: Connector, steps: Steps<Reply, Result>) {
-  const { idempotent = false, requests } = call.method.definition;
+  const { idempotent = false, requests, streamsResponses } = call.method.definition;
   const earlierAttempts = connector.started; // The user may have logged in since these were made.
   call.start();
   for (;;) {
@@ -32,7 +32,7 @@ export async function repeat<Reply, Result>(call: Call, connector: Connector, st
       return steps.accept(await (idempotent && !requests ? race(first, steps.send) : steps.send(first)));
     } catch (error) {
       if (call.error || !(error instanceof RpcError)) throw error;
-      const { connection, peer } = call.caller ?? first.caller;
+      const { connection, peer, limitsRequests } = call.caller ?? first.caller;
       if (error.kind === "unauthenticated" && error.executed === "no" && peer.login?.isRefused) {
         call.resetOwner();
         if (connection.number > earlierAttempts) throw error;
@@ -40,7 +40,13 @@ export async function repeat<Reply, Result>(call: Call, connector: Connector, st
         if (steps.isRepeatable?.() === false) throw error;
         continue;
       }
-      // A call is never repeated on the connection that has failed it, unless only a director's worker was lost.
+      const canWait = limitsRequests && !requests && !streamsResponses;
+      // A callback must not wait for memory, which the calls that wait for it may hold.
+      if (error instanceof BudgetFull && canWait && !connection.mayCallBack) {
+        call.waitsForMemory = true;
+        continue;
+      }
+      // No other call is repeated on the connection that has failed it, unless only a director's worker was lost.
       if (!(call.caller?.isDraining || error instanceof Stopped) || steps.isRepeatable?.() === false) throw error;
       const verdict = verdictOn(error, idempotent);
       if (verdict === "retry") call.retries++;

@@ -4,7 +4,7 @@ import type { Codec } from "./codec/values.js";
 import { messageOf, RpcError, tooLarge } from "./errors.js";
 import { encode } from "./method.js";
 import type { Call } from "./session/call.js";
-import type { Exchange } from "./session/caller.js";
+import type { Exchange } from "./session/exchange.js";
 import { PART_BYTES_MAX } from "./session/frames.js";
 import { type Items, iteratorOf } from "./session/handler.js";
 import { ItemWriter } from "./session/items.js";
@@ -45,6 +45,7 @@ export class Requests {
         this.hasStarted = true;
         const message = encode(this.#codec, value, "no");
         if (message.length > caller.peer.maxMessageSize) throw tooLarge(caller.peer.maxMessageSize, "no");
+        caller.credits?.announce(stream, message.length);
         const flushing = writer.put(message);
         if (flushing) await flushing;
       }

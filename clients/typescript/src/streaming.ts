@@ -1,4 +1,4 @@
-// Outgoing calls on streams of their own: streaming calls, and unary calls with a large request.
+// Outgoing streaming calls.
 
 import type { Connector } from "./connector.js";
 import { cancelled, RpcError, withExecuted } from "./errors.js";
@@ -9,19 +9,16 @@ import { decode, encode } from "./method.js";
 import { repeat, type Steps } from "./repeat.js";
 import { Requests } from "./requests.js";
 import { type Attempt, Call } from "./session/call.js";
-import type { Exchange } from "./session/caller.js";
+import { Report } from "./session/credit.js";
+import { closeAfter, type Exchange, readLast } from "./session/exchange.js";
 import {
   type Fields,
-  type Frame,
   FrameKind,
   nextFrame,
-  PART_BYTES_MAX,
   putFrame,
   readFields,
   readMessage,
-  readResponse,
   type Response,
-  Status,
 } from "./session/frames.js";
 import { handled } from "./source.js";
 
@@ -39,6 +36,8 @@ export interface ResponseStream<T> extends AsyncIterableIterator<T> {
 type Reply = { response: Response } | { exchange: Exchange; fields: Fields };
 
 const DONE = { done: true, value: undefined } as const;
+const ITEM_OR_END = [FrameKind.fragment, FrameKind.message, FrameKind.response];
+const ITEM_OR_PROBE = [...ITEM_OR_END, FrameKind.probe];
 const RETURNED = cancelled();
 const MOVED = new RpcError("draining", "no", "the stream moves to a new connection");
 
@@ -57,11 +56,10 @@ export class StreamingCall<T> implements ResponseStream<T> {
   #exchange?: Exchange; // Set while items can be read.
   #turn: Promise<unknown>; // The start, or the last call of `next`. The next one waits, and shares its error.
 
-  /** `message` has the encoded `args`, if the caller has encoded them already. */
-  constructor(call: Call, connector: Connector, args: unknown, requests: unknown, message?: Uint8Array) {
+  constructor(call: Call, connector: Connector, args: unknown, requests: unknown) {
     this.#call = call;
     this.#connector = connector;
-    this.started = handled(this.#start(args, requests, message).catch(this.#fail)); // The caller may only iterate.
+    this.started = handled(this.#start(args, requests).catch(this.#fail)); // The caller may only iterate.
     this.#turn = this.started;
   }
 
@@ -86,10 +84,10 @@ export class StreamingCall<T> implements ResponseStream<T> {
     return DONE;
   };
 
-  async #start(args: unknown, requests: unknown, message?: Uint8Array): Promise<unknown> {
+  async #start(args: unknown, requests: unknown): Promise<unknown> {
     const { definition } = this.#call.method;
     if (definition.requests) this.#requests = new Requests(definition.requests, requests);
-    message ??= encode(definition.args, args, "no");
+    const message = encode(definition.args, args, "no");
     if (definition.resume) this.#args = decode(definition.args, message); // The caller may change its own object.
     const value = await this.#open(args, message);
     if (!definition.streamsResponses) this.#end();
@@ -111,9 +109,9 @@ export class StreamingCall<T> implements ResponseStream<T> {
   async #send(attempt: Attempt, message: Uint8Array): Promise<Reply> {
     const { call, caller } = attempt;
     const { requests, streamsResponses } = call.method.definition;
-    const isUnary = !requests && !streamsResponses;
-    const exchange = await caller.open(attempt, message, isUnary);
-    if (!isUnary) void this.#upload(call, exchange);
+    if (!requests && !streamsResponses) return { response: await caller.unaryOnStream(attempt, message) };
+    const exchange = await caller.open(attempt, message);
+    void this.#upload(call, exchange);
     try {
       const frame = await nextFrame(
         exchange.stream,
@@ -130,13 +128,14 @@ export class StreamingCall<T> implements ResponseStream<T> {
 
   /** Sends the rest of the caller's direction. The client's timeout counts from the last progress. */
   async #upload(call: Call, exchange: Exchange): Promise<void> {
-    const { stream } = exchange;
+    const { stream, caller } = exchange;
     if (!call.method.definition.streamsResponses) call.unlimitWait();
     await this.#requests?.send(call, exchange);
     putFrame(stream, FrameKind.end, 0);
     while (!stream.isClosed && this.#exchange !== exchange) {
       call.limitWait();
-      if (stream.outgoing.length === 0) return;
+      // With credit, the server reports that the handler still reads the requests that have arrived.
+      if (stream.outgoing.length === 0 && !(caller.credits && this.#requests)) return;
       await stream.changed();
     }
   }
@@ -183,7 +182,11 @@ export class StreamingCall<T> implements ResponseStream<T> {
   async #read(exchange: Exchange): Promise<IteratorResult<T>> {
     const { stream, caller } = exchange;
     const { response, resume } = this.#call.method.definition;
-    const frame = await nextFrame(stream, FrameKind.fragment, FrameKind.message, FrameKind.response);
+    let frame = await nextFrame(stream, ...(caller.credits ? ITEM_OR_PROBE : ITEM_OR_END));
+    while (frame.type === FrameKind.probe) {
+      caller.credits?.report(stream, Report.awaited);
+      frame = await nextFrame(stream, ...ITEM_OR_PROBE);
+    }
     if (frame.type === FrameKind.response) {
       this.#finish(await readLast(exchange, frame));
       return DONE;
@@ -245,25 +248,4 @@ export class StreamingCall<T> implements ResponseStream<T> {
     this.#exchange = undefined;
     this.#requests?.release();
   }
-}
-
-/** Reads the message that follows the head of a response, and closes the stream. */
-async function readLast(exchange: Exchange, { payload }: Frame): Promise<Response> {
-  const { stream, caller } = exchange;
-  const response = readResponse(payload);
-  const limit = response.status > Status.application ? PART_BYTES_MAX : caller.connection.settings.maxMessageSize;
-  response.message = await readMessage(stream, limit);
-  if (stream.outgoing.length === 0) stream.finish();
-  caller.observe(response);
-  exchange.close();
-  return response;
-}
-
-/** Closes the stream of an attempt that has failed. Returns the error, which says whether the request was sent. */
-function closeAfter(error: unknown, exchange: Exchange): unknown {
-  const { connection } = exchange.caller;
-  connection.check(error);
-  const isUnsent = error === connection.mux.error && exchange.stream.sent < exchange.end;
-  exchange.close();
-  return isUnsent ? withExecuted(error as RpcError, "no") : error;
 }

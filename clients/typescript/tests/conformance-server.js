@@ -94,5 +94,5 @@ export async function serveConformance(address) {
 /** Closes the connections, and returns a line for each error of a handler. */
 export async function stopServing() {
   await closeAll();
-  return problems;
+  return problems.splice(0);
 }

@@ -85,18 +85,24 @@ async function certificateOf(url) {
   return certificate;
 }
 
+/** The arguments of each run of `conformance host`, and the number of its cases. */
+const HOST_RUNS = [
+  [[], basicCases.length],
+  [["--flow"], 2],
+];
+
 let failures = 0;
 let testsRun = 0;
 
 /** Runs all suites on a platform. `call` runs a function of suites.js there. */
 async function test(platform, call) {
   const lines = await call("runSuites", settings);
-  if (filters.length === 0 || filters.includes("serving")) {
-    const [address, output] = await start("conformance", "host");
+  for (const [args, cases] of filters.length === 0 || filters.includes("serving") ? HOST_RUNS : []) {
+    const [address, output] = await start("conformance", "host", ...args);
     await call("serveConformance", address);
     const served = [];
     for await (const line of output) if (/^(pass|FAIL) /.test(line)) served.push(line.replace(" ", " serving: "));
-    if (served.length !== basicCases.length) served.push("FAIL serving: the host has not run all cases");
+    if (served.length !== cases) served.push("FAIL serving: the host has not run all cases");
     lines.push(...served, ...(await call("stopServing")));
   }
   const failed = lines.filter((line) => !line.startsWith("pass "));

@@ -5,7 +5,9 @@ import * as arrays from "./arrays.js";
 import * as behaviour from "./behaviour.js";
 import * as computed from "./computed.js";
 import * as conformance from "./conformance.js";
+import * as credit from "./credit.js";
 import * as faults from "./faults.js";
+import * as flow from "./flow.js";
 import * as forms from "./forms.js";
 import * as lifecycle from "./lifecycle.js";
 import * as links from "./links.js";
@@ -43,6 +45,8 @@ export async function runSuites(settings) {
     behaviour,
     application,
     computed,
+    credit,
+    flow,
     faults,
     forms,
     links,

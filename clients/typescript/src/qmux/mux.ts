@@ -91,6 +91,11 @@ export class Mux {
     return stream;
   }
 
+  /** Returns a stream, unless it is unknown or both of its directions are over. */
+  stream(id: number): Stream | undefined {
+    return this.#streams.get(id);
+  }
+
   #isOwn(id: number): boolean {
     return id % 2 === this.#side;
   }
@@ -165,7 +170,7 @@ export class Mux {
         : peer[Parameter.unidirectionalStreams];
     if (this.#isOwn(id) && numberOf(id) >= streamsMax) return 0;
     this.#putReceivingFrames(stream);
-    const limit = Math.max(stream.limit, firstWindowOf(id, this.#isOwn(id), peer));
+    const limit = Math.min(stream.credit, Math.max(stream.limit, firstWindowOf(id, this.#isOwn(id), peer)));
     const credit = Math.min(limit - stream.sent, peer[Parameter.data] - this.#sent);
     const room = RECORD_BYTES_MAX - Size.heads - this.#out.length;
     const size = Math.min(outgoing.length, credit, room, budget);

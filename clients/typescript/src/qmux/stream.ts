@@ -58,6 +58,7 @@ export class Stream {
   readonly outgoing = new ByteQueue();
   sent = 0; // The number of bytes that the socket has taken.
   limit = 0; // The offset up to which the peer has raised its window.
+  credit = Infinity; // The offset up to which the call's receiver permits data, in addition to `limit`.
   end?: End; // How this end's direction ends.
   isEndSent = false;
   readonly #waiting: (() => void)[] = [];
@@ -101,6 +102,18 @@ export class Stream {
   write(): ByteQueue {
     this.#schedule(this);
     return this.end ? new ByteQueue() : this.outgoing;
+  }
+
+  /** The offset at which the next write starts. */
+  get written(): number {
+    return this.sent + this.outgoing.length;
+  }
+
+  /** Permits data up to `limit`. A lower one changes nothing, but also counts as a change of the stream. */
+  raiseCredit(limit: number): void {
+    this.credit = Math.max(this.credit, limit);
+    this.#schedule(this);
+    this.notify();
   }
 
   get isFull(): boolean {

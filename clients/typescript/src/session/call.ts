@@ -9,7 +9,7 @@ import type { CallOptions, ClientOptions } from "../settings.js";
 import { evaluate, handled, isPromise } from "../source.js";
 import { Alarm } from "../timers.js";
 import type { Caller } from "./caller.js";
-import { encodeFields, type Fields, NO_FIELDS, NOBODY, type Response, Status } from "./frames.js";
+import { encodeFields, type Fields, NO_FIELDS, NOBODY, type Response, type SizeField, Status } from "./frames.js";
 import { statusError } from "./statuses.js";
 
 export type Waiters = Set<(error?: RpcError) => void>;
@@ -131,6 +131,8 @@ export class Call extends Interruptible {
   /** Receives a connection that is ready, while others drain or are silent. */
   onAlternative?: (caller: Caller) => void;
   retries = 0;
+  /** Whether a server has refused the unary call for lack of memory, so that further attempts wait for it. */
+  waitsForMemory = false;
   error?: RpcError;
   /** The entries that interceptors have added. */
   metadata?: OutgoingCall["metadata"];
@@ -250,13 +252,14 @@ export class Call extends Interruptible {
   }
 
   /** Returns the head for an attempt with this metadata. Throws if the call is over. */
-  head(sources: unknown[]): Head {
+  head(sources: unknown[], size?: SizeField): Head {
     const hasMetadata = sources.length > 0 || this.metadata || this.#repeated;
-    const metadata = hasMetadata && encodeMetadata(...sources, this.metadata, this.#repeated);
+    const metadata = hasMetadata ? encodeMetadata(...sources, this.metadata, this.#repeated) : undefined;
     const left = Math.ceil(this.deadline - performance.now());
     if (this.error) throw this.error;
     if (left <= 0) throw new RpcError("deadlineExceeded", "no", "the deadline passed before the request was sent");
-    return { timeLeft: left <= Max.timeLeft ? left : 0, fields: metadata ? encodeFields(metadata) : NO_FIELDS };
+    const fields = metadata || size ? encodeFields(metadata, undefined, size) : NO_FIELDS;
+    return { timeLeft: left <= Max.timeLeft ? left : 0, fields };
   }
 
   /** Handles the fields of a response or of the start of a stream. The protocol ignores invalid metadata. */

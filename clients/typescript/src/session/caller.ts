@@ -7,10 +7,13 @@ import type { Stream } from "../qmux/stream.js";
 import { StreamType } from "../qmux/wire.js";
 import type { Attempt, Head } from "./call.js";
 import type { Connection } from "./connection.js";
+import type { Credits } from "./credit.js";
+import { closeAfter, type Exchange, readLast, WITHHELD } from "./exchange.js";
 import {
   eachFrame,
   Failed,
   Feature,
+  FieldTag,
   Forwarded,
   FrameKind,
   nextFrame,
@@ -24,6 +27,7 @@ import {
   Refused,
   type Response,
   ROWS_FLAG,
+  type SizeField,
   StreamKind,
 } from "./frames.js";
 import { Permits } from "./permits.js";
@@ -31,9 +35,6 @@ import { Comparison } from "./schemas.js";
 
 /** A call on the lane that has no response yet. `end` is the offset at which its request ends. */
 type Pending = { resolve(response: Response): void; reject(error: unknown): void; end: number };
-
-/** An attempt on a stream of its own. The handler cannot start before the offset `end` was sent. */
-export type Exchange = { caller: Caller; stream: Stream; end: number; lists: Lists; close(error?: RpcError): void };
 
 const DRAINING = new RpcError("draining", "no", "the server shut down before it handled the request");
 const enum ReservedStreams {
@@ -44,8 +45,10 @@ const enum ReservedStreams {
 export class Caller {
   isDraining = false; // Whether new calls must use another connection.
   active = 0; // The calls that wait for a response.
+  readonly limitsRequests: boolean; // Whether requests need credit, and unary calls can wait for memory.
   readonly #unaryPermits: Permits;
   readonly #streamPermits: Permits;
+  readonly #waitingPermits = new Permits(ReservedStreams.calls); // Calls that wait for memory leave room for others.
   readonly #lane: Stream;
   readonly #pending: (Pending | undefined)[] = [];
   readonly #freeIds: number[] = [];
@@ -55,7 +58,9 @@ export class Caller {
     readonly connection: Connection,
     readonly peer: PeerHello,
     streamsMax: number,
+    readonly credits?: Credits,
   ) {
+    this.limitsRequests = Boolean(credits && peer.features & Feature.limitedRequests);
     // Streaming calls may last forever, so they leave streams for large calls, and those that the peer withholds.
     const reserved = ReservedStreams.controlAndLanes + Math.max(ReservedStreams.calls, Math.floor(streamsMax / 10));
     this.#streamPermits = new Permits(Math.max(1, streamsMax - reserved));
@@ -71,6 +76,7 @@ export class Caller {
     this.isDraining = true;
     this.#unaryPermits.close(DRAINING);
     this.#streamPermits.close(DRAINING);
+    this.#waitingPermits.close(DRAINING);
     this.connection.update();
   };
 
@@ -88,7 +94,7 @@ export class Caller {
     putRequest(lane, attempt, id, head, message);
     try {
       return await new Promise((resolve, reject) => {
-        const pending = { resolve, reject, end: lane.sent + lane.outgoing.length };
+        const pending = { resolve, reject, end: lane.written };
         this.#pending[id] = pending;
         attempt.interrupt = (error) => {
           // The id and the permit stay in use until the response arrives.
@@ -101,27 +107,58 @@ export class Caller {
     }
   }
 
-  /** Starts one attempt of a streaming call, or of a large unary call. */
-  async open(attempt: Attempt, message: Uint8Array, isUnary: boolean): Promise<Exchange> {
-    const permits = isUnary ? this.#unaryPermits : this.#streamPermits;
+  /** Makes one attempt of a unary call whose request is large, or waits for memory. */
+  async unaryOnStream(attempt: Attempt, message: Uint8Array): Promise<Response> {
+    const waits = this.limitsRequests && attempt.call.waitsForMemory;
+    const size: SizeField = { tag: waits ? FieldTag.waitingSize : FieldTag.size, bytes: message.length };
+    let exchange: Exchange | undefined;
+    if (waits) await this.#waitingPermits.acquire(attempt);
+    try {
+      try {
+        exchange = await this.open(attempt, message, size);
+        const frame = waits && (await nextFrame(exchange.stream, FrameKind.continue, FrameKind.response));
+        if (frame && frame.type === FrameKind.response) return await readLast(exchange, frame);
+      } finally {
+        if (waits) this.#waitingPermits.release();
+      }
+      if (waits) this.#putArguments(exchange, message);
+      return await readLast(exchange, await nextFrame(exchange.stream, FrameKind.response));
+    } catch (error) {
+      throw exchange ? closeAfter(error, exchange) : error;
+    }
+  }
+
+  /** Starts one attempt of a streaming call, or with `size` of a unary call. */
+  async open(attempt: Attempt, message: Uint8Array, size?: SizeField): Promise<Exchange> {
+    const permits = size ? this.#unaryPermits : this.#streamPermits;
     const checking = this.#checkVersion(attempt);
     if (checking) await checking;
     const waiting = permits.acquire(attempt);
     if (waiting) await waiting;
     const loading = attempt.loadMetadata();
     if (loading) await loading;
-    const head = this.#admit(attempt, message, permits);
+    const head = this.#admit(attempt, message, permits, this.limitsRequests ? size : undefined);
     const stream = this.connection.mux.open(StreamType.bidirectional);
-    stream.write().uint(isUnary ? StreamKind.call : StreamKind.streaming, 1);
+    if (!size && this.limitsRequests) this.credits?.limit(stream);
+    stream.write().uint(size ? StreamKind.call : StreamKind.streaming, 1);
     putRequest(stream, attempt, 0, head, EMPTY);
-    putMessage(stream, message);
     const close = (error?: RpcError) => {
       if (stream.isClosed) return;
       stream.close(error);
       this.#leave(permits);
     };
     attempt.interrupt = (error) => close(withExecuted(error, "maybe"));
-    return { caller: this, stream, end: stream.outgoing.length, lists: new Lists(), close };
+    const exchange = { caller: this, stream, end: WITHHELD, lists: new Lists(), close };
+    if (size?.tag !== FieldTag.waitingSize) this.#putArguments(exchange, message);
+    return exchange;
+  }
+
+  #putArguments(exchange: Exchange, message: Uint8Array): void {
+    const { stream } = exchange;
+    if (stream.end) return;
+    this.credits?.announce(stream, message.length);
+    putMessage(stream, message);
+    exchange.end = stream.written;
   }
 
   /** If the server has another version of the service, returns a promise that rejects if the call would lose data. */
@@ -136,14 +173,14 @@ export class Caller {
   }
 
   /** Counts an attempt, and returns its head. Releases its permit if it cannot be sent. */
-  #admit(attempt: Attempt, message: Uint8Array, permits: Permits): Head {
+  #admit(attempt: Attempt, message: Uint8Array, permits: Permits, size?: SizeField): Head {
     this.active++;
     try {
       if (attempt.error) throw attempt.error;
       if (message.length > this.peer.maxMessageSize) throw tooLarge(this.peer.maxMessageSize, "no");
       if (this.isDraining) throw DRAINING;
       attempt.call.owner ??= NOBODY; // A connection with a user has assigned the call already.
-      return attempt.call.head(attempt.metadata);
+      return attempt.call.head(attempt.metadata, size);
     } catch (error) {
       this.#leave(permits);
       throw error;

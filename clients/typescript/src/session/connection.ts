@@ -9,6 +9,7 @@ import { Parameter, StreamType } from "../qmux/wire.js";
 import { livenessSettings, type Settings } from "../settings.js";
 import { Alarm, Patience } from "../timers.js";
 import { Caller } from "./caller.js";
+import { Credits } from "./credit.js";
 import { eachFrame, Feature, FrameKind, putHello, readHello, StreamKind } from "./frames.js";
 import { Server } from "./server.js";
 import { closeDetail, lost, Socket, type SocketEvents, UNUSED } from "./socket.js";
@@ -82,6 +83,11 @@ export class Connection implements MuxEvents, SocketEvents {
     return this.mux.error !== undefined || this.caller?.isDraining === true;
   }
 
+  /** Whether a call may be a callback. A page cannot tell which handler makes a call, so any unary handler counts. */
+  get mayCallBack(): boolean {
+    return this.#server?.hasUnaryCalls === true;
+  }
+
   /** Starts to serve. The server cannot call a connection before this, so it never has two for one client. */
   adopt(): void {
     this.#isAdopted = true;
@@ -130,7 +136,8 @@ export class Connection implements MuxEvents, SocketEvents {
   async #greet(): Promise<void> {
     const { routes, maxMessageSize } = this.settings;
     this.#control.write().uint(StreamKind.control, 1);
-    putHello(this.#control, 0, maxMessageSize, Feature.schemas | Feature.rows | (routes ? Feature.duplex : 0));
+    const features = Feature.schemas | Feature.rows | Feature.credit | (routes ? Feature.duplex : 0);
+    putHello(this.#control, 0, maxMessageSize, features);
     const hello = await readHello(this.#control);
     if (!hello)
       return this.close(new RpcError("protocol", "no", "no common version: update rpcnet"), CloseCode.version);
@@ -140,9 +147,10 @@ export class Connection implements MuxEvents, SocketEvents {
     this.#liveness = new Liveness(livenessSettings(this.settings, peer[Parameter.idleTimeout]), performance.now());
     if (this.#firstRoundTrip !== undefined) this.#liveness.measured(this.#firstRoundTrip);
     if (routes && hello.features & Feature.duplex) this.#server = new Server(this);
-    this.caller = new Caller(this, hello, peer[Parameter.bidirectionalStreams]);
+    const credits = hello.features & Feature.credit ? new Credits(this.mux, this.#control) : undefined;
+    this.caller = new Caller(this, hello, peer[Parameter.bidirectionalStreams], credits);
     const { drain } = this.caller;
-    const reading = eachFrame(this.#control, { [FrameKind.goAway]: drain });
+    const reading = eachFrame(this.#control, { ...credits?.handlers, [FrameKind.goAway]: drain });
     void reading.catch(this.check).then(drain);
     this.#onChange();
   }

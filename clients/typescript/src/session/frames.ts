@@ -18,6 +18,8 @@ export const enum FrameKind {
   pong = 0x03,
   goAway = 0x84,
   login = 0x08,
+  credit = 0x0b,
+  allowance = 0x0c,
   cancel = 0x12,
   request = 0x90,
   response = 0x91,
@@ -26,6 +28,9 @@ export const enum FrameKind {
   fragment = 0xa0,
   message = 0xa1,
   end = 0xa2,
+  size = 0xa3,
+  probe = 0xa4,
+  continue = 0xa5,
 }
 const CRITICAL = 0x80; // Unknown frames and fields from this number on cannot be ignored.
 
@@ -63,11 +68,16 @@ export const enum Feature {
   rows = 1 << 3,
   duplex = 1 << 4,
   login = 1 << 6,
+  credit = 1 << 9,
+  limitedRequests = 1 << 10,
 }
-const enum FieldTag {
+export const enum FieldTag {
   metadata = 0x01,
   errorClass = 0x07,
   forwarded = 0x0a,
+  size = 0x0b,
+  waitingSize = 0x0c,
+  credit = 0x0d,
 }
 /** The flags that a director adds to a failure. */
 export const enum Forwarded {
@@ -89,7 +99,15 @@ export type PeerHello = {
   schemas: Map<bigint, bigint>;
   login?: Login;
 };
-export type Fields = { metadata?: Uint8Array; errorClass?: number; forwarded: number; isUnsupported: boolean };
+/** The size of the request on a call stream. The tag says whether the request waits for memory. */
+export type SizeField = { tag: FieldTag.size | FieldTag.waitingSize; bytes: number };
+export type Fields = {
+  metadata?: Uint8Array;
+  errorClass?: number;
+  credit?: Uint8Array;
+  forwarded: number;
+  isUnsupported: boolean;
+};
 export type Response = { id: number; status: number; fields: Fields; message: Uint8Array };
 
 function pollFrame(stream: Stream, isLane: boolean): Frame | undefined {
@@ -202,10 +220,11 @@ export function readId(reader: Reader): bigint {
 }
 
 /** Encodes the flags and the fields of a head. */
-export function encodeFields(metadata = EMPTY, errorClass = 0): Uint8Array {
+export function encodeFields(metadata = EMPTY, errorClass = 0, size?: SizeField): Uint8Array {
   const fields = new ByteQueue();
   if (metadata.length > 0) fields.uint(FieldTag.metadata, 1).uint(metadata.length, 2).push(metadata);
   if (errorClass > 0) fields.uint(FieldTag.errorClass, 1).uint(1, 2).uint(errorClass, 1);
+  if (size) fields.uint(size.tag, 1).uint(4, 2).uint(size.bytes, 4);
   return fields.length > 0 ? new ByteQueue().uint(1, 1).uint(fields.length, 2).push(fields.take()).take() : NO_FIELDS;
 }
 
@@ -220,6 +239,7 @@ export function readFields(reader: Reader): Fields {
     if (tag === FieldTag.metadata) fields.metadata = value;
     if (tag === FieldTag.errorClass) fields.errorClass = value[0];
     if (tag === FieldTag.forwarded) fields.forwarded = value[0];
+    if (tag === FieldTag.credit) fields.credit = value;
     fields.isUnsupported ||= tag >= CRITICAL;
   }
   return fields;

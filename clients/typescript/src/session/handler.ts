@@ -40,6 +40,7 @@ export class Invocation implements Context {
   readonly methodId: bigint;
   readonly metadata: Metadata;
   readonly isUnsupported: boolean;
+  readonly creditField?: Uint8Array; // The first limit for the responses.
   hasReplied = false;
   readonly #send: (status: number, fields: Uint8Array, message: Uint8Array) => void;
   readonly #deadline?: number;
@@ -57,6 +58,7 @@ export class Invocation implements Context {
     if (!metadata) throw new Violation("a request has invalid metadata");
     this.metadata = metadata;
     this.isUnsupported = fields.isUnsupported;
+    this.creditField = fields.credit;
     this.#send = send;
     // The handler stops a little early, so that the caller gets the reply before its own deadline.
     const time = timeLeft - Math.min(timeLeft / 32, 100);

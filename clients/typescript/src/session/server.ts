@@ -1,11 +1,12 @@
 // The serving half of a connection on which both ends make calls.
 
-import { EMPTY, type Reader } from "../bytes.js";
+import { EMPTY, Reader } from "../bytes.js";
 import { CLASSES, messageOf, RpcError, Violation } from "../errors.js";
 import { decode, encode, type Method } from "../method.js";
 import { End, type Stream } from "../qmux/stream.js";
 import { StreamType } from "../qmux/wire.js";
 import type { Connection } from "./connection.js";
+import { Credits, Report } from "./credit.js";
 import {
   eachFrame,
   Failed,
@@ -33,6 +34,10 @@ const enum TimeLeft {
 const enum Max {
   calls = 4096,
 }
+const enum Interval {
+  progress = 1000, // The shortest time between two reports that a handler reads, in milliseconds.
+}
+const AT_LIMIT = `the fixed limit of ${Max.calls} running handlers is reached`;
 
 /** The parts of a connection that its serving half uses. */
 export type ServedConnection = Pick<Connection, "mux" | "settings" | "check" | "update">;
@@ -40,6 +45,7 @@ export type ServedConnection = Pick<Connection, "mux" | "settings" | "check" | "
 export class Server {
   isDone = false; // Whether the peer makes no more calls, and has all responses.
   #control?: Stream;
+  #credits?: Credits; // Set if the peer's hello announces credit.
   #responseBytesMax?: number; // Set by the peer's hello.
   #goAway?: number; // The milliseconds that the go-away frame announces, once it is due.
   #isRefusing = false;
@@ -48,6 +54,10 @@ export class Server {
 
   constructor(connection: ServedConnection) {
     this.#connection = connection;
+  }
+
+  get hasUnaryCalls(): boolean {
+    return this.#running.unary > 0;
   }
 
   /** Asks the peer to make no more calls. Does nothing if it was asked before. */
@@ -74,6 +84,7 @@ export class Server {
     const call = new Invocation((await nextFrame(stream, FrameKind.request)).payload, (...reply) =>
       replyOn(stream, 0, ...reply),
     );
+    if (this.#credits && call.creditField) stream.credit = new Reader(call.creditField).uint(4);
     // A reset or a stop cancels any call. The regular end of the peer's direction cancels only a unary one.
     stream.onEnd = () => (stream.error || stream.end || kind === StreamKind.call) && call.abort();
     if (stream.hasEnded || stream.error || stream.end) stream.onEnd();
@@ -94,10 +105,12 @@ export class Server {
     const { maxMessageSize } = this.#connection.settings;
     if (!hello) throw new Violation("its second hello has another version");
     this.#responseBytesMax = hello.maxMessageSize;
-    putHello(control, Max.calls, maxMessageSize, Feature.duplex);
+    const credit = hello.features & Feature.credit;
+    if (credit) this.#credits = new Credits(this.#connection.mux, control);
+    putHello(control, Max.calls, maxMessageSize, Feature.duplex | credit);
     if (this.#goAway !== undefined) putGoAway(control, this.#goAway);
     const onPing = ({ bytes }: Reader) => putFrame(control, FrameKind.pong, bytes.length).push(bytes);
-    await eachFrame(control, { [FrameKind.ping]: onPing }, { replies: true });
+    await eachFrame(control, { ...this.#credits?.handlers, [FrameKind.ping]: onPing }, { replies: true });
     this.isDone = true;
     this.#connection.update();
     await closed(control);
@@ -147,7 +160,7 @@ export class Server {
     if (this.#isRefusing) return call.reply(Refused.draining);
     if (call.isUnsupported || !route) return call.reply(route ? Refused.field : Refused.unknown);
     if (message.length > maxMessageSize) return call.reply(Refused.size);
-    if (call.hasReplied || this.#running[shape] >= Max.calls) return call.reply(Refused.overloaded);
+    if (call.hasReplied || this.#running[shape] >= Max.calls) return call.reply(Refused.overloaded, AT_LIMIT);
     const { method } = route;
     const { name, args, requests, streamsResponses, error: errors } = method.definition;
     if (!(requests || streamsResponses) !== !stream) return call.reply(Refused.malformed, "wrong kind of call");
@@ -180,6 +193,7 @@ export class Server {
 
   /** Returns the requests of a streaming call. Unlike a generator, they end regularly only if all have arrived. */
   #requests({ definition: { requests } }: Method, stream?: Stream): AsyncIterable<unknown> {
+    let reportedAt = stream ? performance.now() : 0;
     const read = async (last: IteratorResult<unknown>): Promise<IteratorResult<unknown>> => {
       try {
         const frame =
@@ -189,6 +203,10 @@ export class Server {
           (await nextFrame(stream, FrameKind.fragment, FrameKind.message, FrameKind.end));
         if (!frame || frame.type === FrameKind.end) return { done: true, value: undefined };
         const message = await readMessage(stream, this.#connection.settings.maxMessageSize, frame);
+        if (performance.now() - reportedAt >= Interval.progress) {
+          reportedAt = performance.now();
+          this.#credits?.report(stream, Report.progress);
+        }
         return { done: false, value: decode(requests, message) };
       } catch (error) {
         throw this.#connection.check(error);

@@ -32,6 +32,10 @@ const enum Range {
 type KnownStatus = keyof typeof STATUSES;
 export type StatusKind = (typeof STATUSES)[KnownStatus][0];
 const INVALID_ARGUMENT = /^invalid argument `([^`]*)`: (.*)/s;
+const BUDGET_FULL = "memory budget full: see `with_memory_budget`";
+
+/** A server has refused the call for lack of memory. A unary call can be repeated to wait for it. */
+export class BudgetFull extends RpcError {}
 
 /** A server has stopped the call, or a director has lost its worker. In both cases, a retry takes another way. */
 export class Stopped extends RpcError {}
@@ -44,5 +48,6 @@ export function statusError(status: number, detail: string, forwarded = 0): RpcE
   const message = detail ? `${text} (${detail})` : text;
   if (status === Failed.stopped) return new Stopped(kind, "maybe", message);
   const isUnknown = forwarded & Forwarded.uncertain || status < Range.refused || status >= Range.end;
+  if (status === Refused.overloaded && detail === BUDGET_FULL && !isUnknown) return new BudgetFull(kind, "no", message);
   return new RpcError(kind, isUnknown ? "maybe" : status < Range.failed ? "no" : "yes", message);
 }
