@@ -1,6 +1,6 @@
 //! Writes the ready items of a stream as envelopes, and ends the stream with its trailers.
 
-use std::{mem, sync::Arc, task::Poll};
+use std::{mem, task::Poll};
 
 use bytes::Bytes;
 use connectrpc::ConnectError;

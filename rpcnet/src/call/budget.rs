@@ -22,6 +22,9 @@ pub(crate) trait ResponseBudget: fmt::Debug + Send + Sync {
     /// Decides whether the handler may produce items. If `cx` is not woken, a change of the backlog must be awaited.
     fn poll_room(&mut self, backlog: &Backlog, cx: &task::Context<'_>) -> Poll<Room>;
 
+    /// Returns whether the handler may not produce items until its caller reads.
+    fn waits_for_reader(&self, backlog: &Backlog) -> bool;
+
     /// Records the size of an item.
     fn on_item(&mut self, bytes: usize);
 

@@ -19,7 +19,7 @@ pub(crate) trait ClientMemory: Send + Sync {
     /// Creates an empty reservation for a response that the client sends.
     fn reserve_response(self: Arc<Self>) -> Box<dyn ByteBudget>;
 
-    /// Creates an empty reservation for the window of a stream that the client sends.
+    /// Creates an empty reservation for the window of a stream of responses that the client sends.
     fn reserve_window(self: Arc<Self>) -> Box<dyn WindowMemory>;
 
     /// Lets a client that cannot wait use further `bytes` until the guard is dropped, because another limit covers them.

@@ -197,7 +197,7 @@ impl UnaryCall {
         }
     }
 
-    /// Makes the further attempts wait at a server whose [budget is full](RpcError::is_budget_full).
+    /// Makes the further attempts wait at a server whose budget is full.
     pub fn wait_for_memory(&self) {
         self.waits_for_memory.0.store(true, Ordering::Relaxed);
     }

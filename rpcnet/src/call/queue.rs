@@ -158,6 +158,23 @@ impl MessageQueue {
         Poll::Pending
     }
 
+    /// Makes a waiting reader poll again. Until then, it does not count as [awaiting](Self::poll_awaited) a message.
+    pub(crate) fn ask_reader_again(&self) {
+        let mut state = self.state.lock();
+        wake(state.reader.take(), state);
+    }
+
+    /// Makes a writer that waits for its reader check again, because the budget may have room by now.
+    pub(crate) fn ask_writer_again(&self) {
+        wake_writer(self.state.lock());
+    }
+
+    /// Returns whether the budget lets the handler produce no items until its caller reads.
+    pub(crate) fn waits_for_caller(&self) -> bool {
+        let state = self.state.lock();
+        state.budget.as_ref().is_some_and(|budget| budget.waits_for_reader(&state.backlog()))
+    }
+
     /// Waits until a handler may produce items, and returns the size of their batch. If memory was reserved for them,
     /// also returns `true`, and [`MessageQueue::end_reservation`] must follow.
     ///

@@ -40,6 +40,8 @@ pub(crate) enum Resource {
     UnacceptedStreams,
     /// The bytes that connections may send before they have credit.
     Allowance,
+    /// The bytes that clients that serve may send on their streams of responses.
+    ResponseCredit,
     /// The connections on which the carrier keeps trying to send without success.
     Spinning,
     /// The handshakes of TLS and HTTP on TCP connections.

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use super::{
-    MemoryReservation, SMALL_MESSAGE_BYTES, Share, Until, Use, fair_share::LimitUsage, fair_share::Purpose,
-    out_of_memory,
+    Charge, MemoryReservation, Resource, SMALL_MESSAGE_BYTES, Share, Until, Use, fair_share::LimitUsage,
+    fair_share::Purpose, out_of_memory,
 };
 use crate::{
     ErrorKind, Executed, RpcError,
     call::{ByteBudget, ClientMemory, WindowMemory},
+    proto::FIRST_CREDIT_BYTES,
 };
 
 impl ClientMemory for Share {
@@ -21,7 +22,7 @@ impl ClientMemory for Share {
     }
 
     fn reserve_window(self: Arc<Self>) -> Box<dyn WindowMemory> {
-        Box::new(Window(MemoryReservation::new(&self, Until::Processed)))
+        Box::new(ResponseWindow { window: Window::new(&self), credit: Charge::new(&self, Resource::ResponseCredit, 0) })
     }
 
     fn exempt(self: Arc<Self>, bytes: usize) -> Box<dyn Send + Sync> {
@@ -73,7 +74,13 @@ impl ByteBudget for ArrivingResponse {
 
 /// Accounts for the credit of a stream.
 #[derive(Debug)]
-struct Window(MemoryReservation);
+pub(crate) struct Window(MemoryReservation);
+
+impl Window {
+    pub(crate) fn new(share: &Arc<Share>) -> Self {
+        Self(MemoryReservation::new(share, Until::Processed))
+    }
+}
 
 impl WindowMemory for Window {
     fn resize(&mut self, promised: usize, wanted: usize) -> usize {
@@ -83,6 +90,21 @@ impl WindowMemory for Window {
             window = wanted.min(standing.room_ahead(own));
             Some(window.max(promised))
         });
+        window
+    }
+}
+
+/// Accounts for the credit of a stream of responses, whose data stays in the carrier until it is read.
+#[derive(Debug)]
+struct ResponseWindow {
+    window: Window,
+    credit: Charge,
+}
+
+impl WindowMemory for ResponseWindow {
+    fn resize(&mut self, promised: usize, wanted: usize) -> usize {
+        let window = self.window.resize(promised, wanted);
+        self.credit.set(FIRST_CREDIT_BYTES + window.max(promised));
         window
     }
 }

@@ -27,6 +27,7 @@ mod unread;
 
 pub(crate) use account::{Accounts, CountedConnection, Resource, STARTS_PER_THREAD, UnacceptedStreams};
 pub(crate) use call_charge::CallCharge;
+pub(crate) use client_memory::Window;
 pub(crate) use eviction::{Client, Scarce};
 pub(crate) use memory::{Rank, Until, Use, WhenFull};
 pub(crate) use packet_budget::{PacketBudget, PacketMemory};

@@ -101,6 +101,12 @@ impl MemoryReservation {
         is_kept
     }
 
+    /// Counts the bytes as data ahead of its reader if there is room for that, so that no call waits for them.
+    pub(crate) fn count_as_ahead(&mut self) {
+        let bytes = self.bytes;
+        self.resize_to(Use::Ahead, |standing| standing.tolerates_ahead(bytes).then_some(bytes));
+    }
+
     /// Resizes the reservation, unless it grows and `is_allowed` returns `false` for the additional bytes.
     pub(super) fn resize_if(
         &mut self,

@@ -496,6 +496,24 @@ mod tests {
         }
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn data_within_the_allowance_is_kept_in_a_shortage() {
+        const BYTES: usize = 16 << 20;
+        for (allowance, is_discarded) in [(BYTES, false), (BYTES - 1, true)] {
+            let accounts = Arc::new(Accounts::new(ServerLimits::default(), 1));
+            let uploader = Share::new(&accounts, Arc::new(UnreadBytes(BYTES.into())), None);
+            uploader.set_obeys_credit();
+            let _allowance = Charge::of_allowance(&uploader, allowance).expect("the only one");
+            let mut discarded = std::pin::pin!(uploader.unread.no_room.notified());
+            for _ in 0..2 * uploader.limits().stall_timeout().as_secs() {
+                accounts.memory.with(|ledger| ledger.record_refusal());
+                assert!(uploader.reserve_unread());
+                tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+            }
+            assert_eq!(futures::poll!(&mut discarded).is_ready(), is_discarded);
+        }
+    }
+
     #[test]
     fn client_is_not_disconnected_for_data_that_has_been_read() {
         const LIMIT: usize = 1 << 20;

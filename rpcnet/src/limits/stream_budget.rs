@@ -36,37 +36,75 @@ impl StreamBudget {
         let own = backlog.undelivered;
         self.share().standing(|standing| standing.allows_more_ahead(own))
     }
+
+    /// Returns the size of the next item, or 0 if it fits into a batch.
+    fn expected(&self) -> usize {
+        Some(self.item_size.expected()).filter(|bytes| *bytes >= BATCH_BYTES).unwrap_or(0)
+    }
+
+    fn need(&self, backlog: &Backlog, expected: usize) -> Need {
+        let is_small = is_small(backlog, expected);
+        if is_small && self.share().accounts.memory.is_plentiful() || self.has_room_ahead(backlog) {
+            return Need::Ahead;
+        }
+        let is_covered = backlog.credit.map_or(is_small, |credit| credit > expected);
+        if is_covered || is_delivered(backlog) && backlog.demand == Demand::Awaited { Need::Now } else { Need::Later }
+    }
+}
+
+/// The reason to produce a stream's next item.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Need {
+    /// There is room ahead of the reader.
+    Ahead,
+    /// The reader has credit for it, or awaits it.
+    Now,
+    Later,
+}
+
+/// The delivery of a few bytes is not tracked, so nothing would wake a writer that waits for it.
+fn is_delivered(backlog: &Backlog) -> bool {
+    backlog.undelivered < BUDGET_STEP_BYTES
+}
+
+fn is_small(backlog: &Backlog, expected: usize) -> bool {
+    is_delivered(backlog) && expected == 0
 }
 
 impl ResponseBudget for StreamBudget {
     fn poll_room(&mut self, backlog: &Backlog, cx: &task::Context<'_>) -> Poll<Room> {
-        let expected = Some(self.item_size.expected()).filter(|bytes| *bytes >= BATCH_BYTES).unwrap_or(0);
+        let expected = self.expected();
         // After an item that may be large, the next one needs room of its own.
         let batch_bytes = |bytes: usize| if expected > 0 { 0 } else { bytes };
-        // The delivery of a few bytes is not tracked, so nothing would wake a writer that waits for it.
-        let is_delivered = backlog.undelivered < BUDGET_STEP_BYTES;
-        let is_small = is_delivered && expected == 0;
-        if is_small && self.share().accounts.memory.is_plentiful() || self.has_room_ahead(backlog) {
-            self.next.release();
-            self.is_ahead = true;
-            return Poll::Ready(Room::Free { batch_bytes: batch_bytes(BATCH_BYTES) });
-        }
         let credit = backlog.credit.unwrap_or(usize::MAX);
-        let is_covered = backlog.credit.map_or(is_small, |credit| credit > expected);
-        let is_needed = is_covered || is_delivered && backlog.demand == Demand::Awaited;
-        if !is_needed {
-            self.next.release();
-            let can_ask = is_delivered && expected > 0 && backlog.demand == Demand::Unknown;
-            return if can_ask { Poll::Ready(Room::AskReader) } else { Poll::Pending };
+        match self.need(backlog, expected) {
+            Need::Ahead => {
+                self.next.release();
+                self.is_ahead = true;
+                Poll::Ready(Room::Free { batch_bytes: batch_bytes(BATCH_BYTES) })
+            }
+            Need::Later => {
+                self.next.release();
+                let can_ask = is_delivered(backlog) && expected > 0 && backlog.demand == Demand::Unknown;
+                if can_ask { Poll::Ready(Room::AskReader) } else { Poll::Pending }
+            }
+            Need::Now if is_small(backlog, expected) => {
+                self.is_ahead = false;
+                Poll::Ready(Room::Free { batch_bytes: credit.min(BUDGET_STEP_BYTES) })
+            }
+            Need::Now => {
+                let bytes = expected.max(BATCH_BYTES);
+                // The items will count together with the undelivered ones, so they need room in that use.
+                let usage = Use::of_response(backlog.undelivered + bytes);
+                std::task::ready!(self.next.poll_acquire(usage, bytes, Rank::NORMAL, cx));
+                self.is_ahead = false;
+                Poll::Ready(Room::Reserved { batch_bytes: batch_bytes(credit.min(BATCH_BYTES)) })
+            }
         }
-        if is_small {
-            self.is_ahead = false;
-            return Poll::Ready(Room::Free { batch_bytes: credit.min(BUDGET_STEP_BYTES) });
-        }
-        let bytes = expected.max(BATCH_BYTES);
-        std::task::ready!(self.next.poll_acquire(Use::of_response(bytes), bytes, Rank::NORMAL, cx));
-        self.is_ahead = false;
-        Poll::Ready(Room::Reserved { batch_bytes: batch_bytes(credit.min(BATCH_BYTES)) })
+    }
+
+    fn waits_for_reader(&self, backlog: &Backlog) -> bool {
+        self.need(backlog, self.expected()) == Need::Later
     }
 
     fn on_item(&mut self, bytes: usize) {

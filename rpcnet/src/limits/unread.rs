@@ -1,14 +1,15 @@
 //! Accounts for stream data that the carrier has received but the session cannot read yet.
 //!
 //! There is usually little such data, because streams are read as data arrives. But a client without credit fills the
-//! window of a stream whose handler does not read, and a client may leave a gap at the start of each stream.
+//! window of a stream whose handler does not read, and a client may leave a gap at the start of each stream. Data that the
+//! server has permitted never counts as stalled.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::sync::Notify;
 
 use super::{
-    Share, Use,
+    Resource, Share, Until, Use,
     fair_share::Purpose,
     memory::{HoldingId, Ledger},
 };
@@ -45,7 +46,10 @@ impl Share {
         let memory = &self.accounts.memory;
         let bytes = self.link.unread_bytes();
         let more = bytes.saturating_sub(self.unread.reserved());
+        let permitted = self.usage(Resource::Allowance).connection + self.usage(Resource::ResponseCredit).connection;
+        let until = if self.can_wait() && bytes <= permitted { Until::Processed } else { Until::Transferred };
         let (is_revoked, has_room) = memory.with(|ledger| {
+            ledger.set_until(self.unread.holding, until);
             let standing = ledger.standing(self.in_ledger);
             // The data of a client that can wait is about to be read or refused, or has memory of its own.
             let is_passing = self.can_wait() && !standing.is_excessive();

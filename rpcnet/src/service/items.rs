@@ -281,6 +281,10 @@ mod tests {
             }
         }
 
+        fn waits_for_reader(&self, _: &Backlog) -> bool {
+            false
+        }
+
         fn on_item(&mut self, _: usize) {}
 
         fn end_reservation(&mut self) {}

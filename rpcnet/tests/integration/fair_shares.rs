@@ -19,7 +19,7 @@ use tokio::{
     runtime::Builder,
     sync::{Barrier, Mutex, watch},
     task::JoinSet,
-    time::{Instant, timeout},
+    time::timeout,
 };
 
 use crate::common::{

@@ -114,6 +114,10 @@ impl ResponseBudget for Scarce {
         }
     }
 
+    fn waits_for_reader(&self, backlog: &Backlog) -> bool {
+        backlog.demand != Demand::Awaited
+    }
+
     fn on_item(&mut self, _: usize) {}
 
     fn end_reservation(&mut self) {}

@@ -39,6 +39,10 @@ impl ReadAhead {
         } else {
             self.chunks.push_back(chunk);
         }
+        self.widen_if_used_up();
+    }
+
+    pub(crate) fn widen_if_used_up(&mut self) {
         if !self.has_room() {
             self.credit.widen();
         }

@@ -202,8 +202,9 @@ impl<C: Clone> Ledger<C> {
     }
 
     pub(crate) fn set_until(&mut self, id: HoldingId, until: Until) {
-        self.forgive(id);
-        self.holdings[id.0].until = until;
+        if mem::replace(&mut self.holdings[id.0].until, until) != until {
+            self.forgive(id);
+        }
     }
 
     /// Changes a holding as soon as its connection has room. Returns whether this has happened. Otherwise, the holding

@@ -19,7 +19,7 @@ pub(crate) enum Use {
     Item,
     /// A response or an item that its caller awaits, until it is acknowledged.
     Response,
-    /// Like `Response`, up to [`SMALL_CALL_BYTES`].
+    /// Like `Response`, up to [`SMALL_CALL_BYTES`] or on a lane.
     SmallResponse,
     /// Stream data in either direction that its reader has not asked for yet. No call depends on it.
     Ahead,
@@ -29,7 +29,7 @@ pub(crate) enum Use {
     Stream,
     /// Data that has arrived, and cannot be read yet.
     Unread,
-    /// Incomplete requests and unacknowledged responses on a lane.
+    /// The state of a lane, and its incomplete request.
     Lane,
     /// No memory, but a part of the requests that the queue of a handler's client limits instead.
     Queued,
@@ -175,6 +175,12 @@ impl Standing<'_> {
     /// Returns whether a stream that holds `own` bytes ahead of its reader may add to them.
     pub(crate) fn allows_more_ahead(&self, own: usize) -> bool {
         own < self.room_ahead(own) && self.connection[Use::Ahead] <= self.limits.connection_max / CONNECTION_AHEAD_PART
+    }
+
+    /// Returns whether `bytes` that were granted to a reader may count as data ahead, because it has not taken them.
+    pub(crate) fn tolerates_ahead(&self, bytes: usize) -> bool {
+        let ahead = self.held_for(Use::Ahead).with(bytes);
+        ahead.server <= self.limits.budget && ahead.connection <= self.limits.connection_max
     }
 
     /// Returns whether the server uses more than twice its budget, and this address too much of it.

@@ -43,6 +43,10 @@ impl Connection {
         let flow = self.shared.credit.flow_of_request(message.len(), call.waits_for_memory());
         let (message, compression) = compress(message, self.shared.compression);
         let fields = Fields { compression, flow, ..fields };
+        let waiting = match flow {
+            Flow::Waiting(_) => Some(self.unless_closed(call.deadline, self.stream_permits.waiting_call()).await?),
+            _ => None,
+        };
         let _permit =
             self.unless_closed(call.deadline, self.unless_callback(self.stream_permits.large_call())).await??;
         let stream = self.open_stream(call.deadline).await?;
@@ -54,7 +58,7 @@ impl Connection {
         let mut executed = Executed::Maybe;
         let exchange = async {
             send.send(head.freeze()).await?;
-            if matches!(flow, Flow::Waiting(_)) {
+            if let Some(_permit) = waiting {
                 // The handler cannot run without its request.
                 executed = Executed::No;
                 if let Some(refusal) = read_permission(&mut frames).await? {

@@ -21,6 +21,8 @@ use crate::{
 pub(super) struct StreamPermits {
     streaming: Arc<Semaphore>,
     large_calls: Arc<Semaphore>,
+    /// Permits for large calls that wait for the server's memory. They leave streams for the calls that can free it.
+    waiting: Arc<Semaphore>,
     /// Permits for the streams of ended calls whose requests the server has not received yet.
     pub(super) undelivered: Arc<Semaphore>,
     /// The maximum number of concurrent streaming calls.
@@ -37,9 +39,10 @@ impl StreamPermits {
         let reserved = RESERVED_STREAMS.max(1 + LANES_MAX + streams_withheld(streams_max));
         // One streaming call is always possible, even if the peer allows very few streams.
         let streaming_max = streams_max.saturating_sub(reserved).max(1);
-        let [streaming, large_calls, undelivered] =
-            [streaming_max, LARGE_CALL_STREAMS, UNDELIVERED_MAX].map(|permits| Arc::new(Semaphore::new(permits)));
-        Self { streaming, large_calls, undelivered, streaming_max, was_exhausted: AtomicBool::new(false) }
+        let [streaming, large_calls, waiting, undelivered] =
+            [streaming_max, LARGE_CALL_STREAMS, streaming_max.div_ceil(2), UNDELIVERED_MAX]
+                .map(|permits| Arc::new(Semaphore::new(permits)));
+        Self { streaming, large_calls, waiting, undelivered, streaming_max, was_exhausted: AtomicBool::new(false) }
     }
 
     /// Returns a permit for a streaming call if one is free.
@@ -66,6 +69,11 @@ impl StreamPermits {
             permit = acquire(&self.streaming) => permit,
             permit = acquire(&self.large_calls) => permit,
         }
+    }
+
+    /// Waits for the permit that a large call needs first if it will wait for memory.
+    pub(super) async fn waiting_call(&self) -> OwnedSemaphorePermit {
+        acquire(&self.waiting).await
     }
 
     /// Returns the error of a streaming call whose deadline has passed while it waited for a permit.
@@ -110,6 +118,15 @@ mod tests {
         assert_eq!(large.len(), LARGE_CALL_STREAMS);
         drop(streaming);
         assert!(permits.large_call().now_or_never().is_some(), "large calls may use all streams");
+    }
+
+    #[test]
+    fn calls_that_wait_for_memory_leave_half_of_the_streams() {
+        let permits = StreamPermits::new(RESERVED_STREAMS + 10);
+        let waiting = || Some((permits.waiting_call().now_or_never()?, permits.large_call().now_or_never()?));
+        let waiting: Vec<_> = std::iter::from_fn(waiting).collect();
+        let streaming: Vec<_> = std::iter::from_fn(|| permits.try_streaming()).collect();
+        assert_eq!((waiting.len(), streaming.len()), (5, 5));
     }
 
     #[test]

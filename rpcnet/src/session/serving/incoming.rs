@@ -1,19 +1,18 @@
 //! Reads one message of a call that has a stream of its own, within the server's memory.
 
-use std::{future::poll_fn, pin::pin, sync::Arc, task::Poll};
+use std::{future::poll_fn, pin::pin, task::Poll};
 
 use parking_lot::Mutex;
 
 use super::Session;
 use crate::{
     ErrorKind, Executed, RpcError,
-    call::ClientMemory,
     carrier::{
         FrameReceiver,
         credit::{ReadAhead, Receiver},
     },
     codec::Body,
-    limits::{MemoryReservation, Share, Use},
+    limits::{MemoryReservation, Share, Use, Window},
     proto::FIRST_CREDIT_BYTES,
 };
 
@@ -24,7 +23,7 @@ impl Session {
             return;
         }
         let (memory, buffered_max) = match self.share.can_wait() {
-            true => (Arc::clone(&self.share).reserve_window(), usize::MAX),
+            true => (Box::new(Window::new(&self.share)) as _, usize::MAX),
             // Under a maximum that the user has set, the data counts when it has arrived, and may exceed the maximum.
             false => (self.request_windows.window(None), FIRST_CREDIT_BYTES),
         };

@@ -45,18 +45,21 @@ pub(super) async fn serve(
     let open = session.open_call(send.id());
     let compression =
         if is_streaming { Compression::None } else { head.fields.take_compression(session.compression()) };
+    let flow = head.fields.flow;
     let admitted = admit(session, &head, arrival);
     // The encoded metadata would keep a whole receive buffer allocated until the call ends.
     head.fields.metadata = Bytes::new();
     let (admitted, stream) = match admitted {
         Ok(admitted) => admitted,
-        Err(refusal) => return refuse(session, frames, send, head.call_id, refusal).await.map(|()| None),
+        Err(refusal) => {
+            delay_repetition(session, flow, &refusal).await;
+            return refuse(session, frames, send, head.call_id, refusal).await.map(|()| None);
+        }
     };
     let counted = is_streaming.then(|| session.count_stream());
     // The call counts towards the limits from here on, because a partially received message takes memory as well.
     let permit = CallCharge::new(&session.share, is_streaming);
     let mut forwarded = MemoryReservation::new(&session.share, Until::Processed);
-    let flow = head.fields.flow;
     let read = match admitted.route.raw && is_streaming {
         // Raw handlers have no arguments, so all messages are requests.
         true => Ok((Body::default(), permit)),
@@ -83,9 +86,7 @@ pub(super) async fn serve(
     open.start(call.context());
     let CountedReply(reply, memory) = run(session, &mut frames, call, permit, Arc::clone(&stream)).await;
     drop(forwarded);
-    if matches!(flow, Flow::Waiting(_)) && reply.is_budget_full() {
-        sleep(DECODING_PAUSE).await;
-    }
+    delay_repetition(session, flow, &reply).await;
     let mut memory = memory.unwrap_or_else(|| MemoryReservation::new(&session.share, Until::Transferred));
     respond(session, frames, send, head.call_id, reply, &mut memory).await.map(|()| None)
 }
@@ -108,6 +109,14 @@ fn admit<'a>(
     let mut stream = MemoryReservation::new(share, Until::Processed);
     stream.add(Use::Stream, bytes).map_err(|_| no_memory(share))?;
     Ok((admitted, stream))
+}
+
+/// Pauses before a reply after which the client repeats its call at once.
+async fn delay_repetition(session: &Session, flow: Flow, reply: &Reply) {
+    if matches!(flow, Flow::Waiting(_)) && reply.is_budget_full() {
+        let _counted = CallCharge::new(&session.share, false);
+        sleep(DECODING_PAUSE).await;
+    }
 }
 
 /// Sends the reply to a call that does not run.

@@ -71,24 +71,23 @@ async fn read_requests(
         if mem::replace(&mut queue_bytes, queue_bytes_of(session, frames)) != queue_bytes {
             requests.set_bytes_max(queue_bytes);
         }
-        let room = tokio::select! {
-            biased;
-            room = wait_for_room(share, handler) => room,
-            error = frames.failed() => return Err(error),
-        };
-        let read = match room {
+        let read = match reading_ahead(frames, handler, wait_for_room(share, handler)).await? {
             Ok(()) => read_request(session, frames, handler, &mut memory, queue_bytes).await,
             Err(error) => Err(error),
         };
         match read {
             // Small messages are copied, because the handler may keep them, and each would keep a whole packet buffer
             // allocated.
-            Ok(Some(message)) => {
+            Ok(Some((message, usage))) => {
                 session.message_bytes.add(message.len(), 0);
                 requests.push_with_overhead(copy_if_small(message.into_bytes()), frames.take_skipped());
                 // A large message counts until the handler takes it. Smaller ones are bounded by the size of the queue.
                 if memory.bytes() >= queue_bytes {
                     memory.set_until(Until::Processed);
+                    let was_awaited = usage == Use::Item && share.can_wait();
+                    if was_awaited && timeout(TAKING_TIME, requests.room()).await.is_err() {
+                        memory.count_as_ahead();
+                    }
                     requests
                         .keep_until_read(mem::replace(&mut memory, MemoryReservation::new(share, Until::Transferred)));
                 }
@@ -114,36 +113,67 @@ fn queue_bytes_of(session: &Session, frames: &FrameReceiver) -> usize {
     if is_narrow && session.share.can_wait() { UNANNOUNCED_BYTES_MAX } else { QUEUE_BYTES_MAX }
 }
 
-/// Reads the next request into `memory`. Returns `None` after the last one.
+/// Reads the next request into `memory`, and returns it with the use of that memory. Returns `None` after the last one.
 async fn read_request(
     session: &Session,
     frames: &mut FrameReceiver,
     handler: &StreamingHandler,
     memory: &mut MemoryReservation,
     queue_bytes: usize,
-) -> Result<Option<Body>, RpcError> {
+) -> Result<Option<(Body, Use)>, RpcError> {
     let share = &session.share;
     let size = if frames.read_ahead.is_some() { incoming::announced_size(share, frames).await? } else { None };
-    if !share.can_wait() {
-        return incoming::message(share, frames, memory, 0, |_| Use::Item).await;
-    }
-    let mut usage = Use::Ahead;
-    if let Some(size) = size.filter(|size| *size > queue_bytes) {
+    let (mut usage, uncounted) = if share.can_wait() { (Use::Ahead, queue_bytes) } else { (Use::Item, 0) };
+    if let Some(size) = size.filter(|size| share.can_wait() && *size > queue_bytes) {
         if !memory.resize(Use::Ahead, size) {
-            usage = Use::Item;
-            tokio::select! {
-                () = Box::pin(reserve_when_awaited(handler, memory, size)) => {}
-                error = frames.failed() => return Err(error),
-            }
+            usage = reading_ahead(frames, handler, Box::pin(reserve_for_handler(handler, memory, size))).await?;
         }
         frames.grant_message(size);
     }
-    incoming::message(share, frames, memory, queue_bytes, |_| usage).await
+    let message = incoming::message(share, frames, memory, uncounted, |_| usage).await?;
+    Ok(message.map(|message| (message, usage)))
 }
 
-async fn reserve_when_awaited(handler: &StreamingHandler, memory: &mut MemoryReservation, size: usize) {
-    poll_fn(|cx| handler.requests.poll_awaited(cx)).await;
+/// Runs `waiting`, and meanwhile takes the data that has credit. Returns the stream's error if it fails first.
+async fn reading_ahead<T>(
+    frames: &mut FrameReceiver,
+    handler: &StreamingHandler,
+    waiting: impl Future<Output = T>,
+) -> Result<T, RpcError> {
+    let mut waiting = pin!(waiting);
+    loop {
+        tokio::select! {
+            biased;
+            done = &mut waiting => return Ok(done),
+            error = frames.failed() => return Err(error),
+            () = async { sleep(ROOM_AHEAD_INTERVAL).await } => {}
+        }
+        // A caller that writes before it reads continues only if the call runs ahead of its readers.
+        frames.read_ahead.iter_mut().for_each(|ahead| ahead.widen_if_used_up());
+        handler.responses.ask_writer_again();
+    }
+}
+
+/// Reserves the memory of a request that the handler will take, and returns its use.
+async fn reserve_for_handler(handler: &StreamingHandler, memory: &mut MemoryReservation, size: usize) -> Use {
+    let usage = reserve_ahead_or_awaited(handler, memory, size).await;
+    if usage == Use::Ahead || !handler.responses.waits_for_caller() {
+        return usage;
+    }
+    // A handler that asks for requests through its stream of responses would not take this one.
+    memory.release();
+    handler.requests.ask_reader_again();
+    reserve_ahead_or_awaited(handler, memory, size).await
+}
+
+async fn reserve_ahead_or_awaited(handler: &StreamingHandler, memory: &mut MemoryReservation, size: usize) -> Use {
+    while timeout(ROOM_AHEAD_INTERVAL, poll_fn(|cx| handler.requests.poll_awaited(cx))).await.is_err() {
+        if memory.resize(Use::Ahead, size) {
+            return Use::Ahead;
+        }
+    }
     memory.acquire(Use::Item, size, Rank::NORMAL).await;
+    Use::Item
 }
 
 /// Discards the requests after one that was refused, because they would take memory until the stream ends. The handler
@@ -208,6 +238,12 @@ async fn wait_for_room(share: &Share, handler: &StreamingHandler) -> Result<(), 
         }
     }
 }
+
+/// The time in which a handler takes a request that it has awaited. Otherwise, it has turned to something else.
+const TAKING_TIME: Duration = Duration::from_millis(100);
+
+/// How often a waiting call looks for room ahead of its readers, which has no line.
+const ROOM_AHEAD_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The shortest time between two reports that a handler reads.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);

@@ -176,7 +176,7 @@ impl<'a> Writer<'a> {
         }
         self.in_transit = bytes;
         let held = self.sent.held(bytes + self.unsent.len());
-        self.reservation.force(Use::Lane, if held < self.session.uncounted_bytes_max() { 0 } else { held });
+        self.reservation.force(Use::SmallResponse, if held < self.session.uncounted_bytes_max() { 0 } else { held });
     }
 
     /// Frees the buffer for batches if it is empty and large.
