@@ -9,6 +9,7 @@ pub mod both_directions;
 mod caller;
 mod check;
 pub mod endurance;
+pub mod heavy;
 mod ledger;
 pub mod ordinary;
 mod pause;

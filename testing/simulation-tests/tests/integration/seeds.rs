@@ -17,7 +17,9 @@ use std::{
 };
 
 use rpcnet::Executed;
-use simulation_tests::{Ended, Plan, Report, both_directions, endurance, ordinary, rolling_update, run, seeds_or};
+use simulation_tests::{
+    Ended, Plan, Report, both_directions, endurance, heavy, ordinary, rolling_update, run, seeds_or,
+};
 
 #[test]
 fn all_guarantees_hold_with_faults_of_the_network_and_the_server() {
@@ -78,6 +80,21 @@ fn no_mechanism_hurts_an_ordinary_application() {
     });
 }
 
+#[test]
+fn heavy_honest_traffic_only_waits() {
+    check(seeds_or(HEAVY_SEEDS), |seed| heavy::run(&heavy::Plan::new(seed)));
+}
+
+#[test]
+fn requests_of_handlers_whose_responses_are_not_read_block_no_other_call() {
+    check([0], |_| heavy::run(&heavy::Plan::echoes_in_reverse_order()));
+}
+
+#[test]
+fn caller_that_writes_first_continues_after_a_shortage() {
+    check([0], |_| heavy::run(&heavy::Plan::writer_in_a_passing_shortage()));
+}
+
 /// Runs the seeds on all cores, and panics if a guarantee was violated. Returns the results of the calls.
 fn check(seeds: impl IntoIterator<Item = u64>, run: fn(u64) -> Report) -> Vec<Ended> {
     let seeds = Vec::from_iter(seeds);
@@ -115,3 +132,6 @@ const SEEDS: u64 = 8;
 
 /// A slow network with long polls, a burst, and a session whose timeout is too short. Each takes several seconds.
 const ORDINARY_SEEDS: [u64; 3] = [247, 10, 264];
+
+/// A burst through a director, a broadcast on lanes, and paused downloads beside slow uploads.
+const HEAVY_SEEDS: [u64; 3] = [145, 59, 74];

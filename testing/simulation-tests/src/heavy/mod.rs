@@ -1,0 +1,11 @@
+//! Checks that heavy, honest traffic only waits: every call completes with the right data, within the memory budget.
+//!
+//! A seed determines a [`Plan`]. Nothing fails in its network or its hosts.
+
+mod callers;
+mod plan;
+mod service;
+mod simulation;
+
+pub use plan::Plan;
+pub use simulation::run;

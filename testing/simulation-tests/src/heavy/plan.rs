@@ -1,0 +1,223 @@
+//! Generates the traffic of a seed.
+
+use std::{ops::RangeInclusive, time::Duration};
+
+use rand::{RngExt, SeedableRng, rngs::SmallRng, seq::IndexedRandom};
+use serde::{Deserialize, Serialize};
+
+/// The clients of one server, and their calls.
+#[derive(Clone, Debug)]
+pub struct Plan {
+    pub(super) seed: u64,
+    pub(super) route: Route,
+    pub(super) scale: Scale,
+    pub(super) clients: usize,
+    pub(super) addresses: usize,
+    pub(super) bursts: Vec<Burst>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Route {
+    Direct,
+    Director,
+    /// The server calls its clients.
+    Reverse,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Scale {
+    /// All settings are defaults.
+    Full,
+    /// Messages and budgets have a sixteenth of their default sizes.
+    Small,
+}
+
+/// Equal calls that start together. The clients take turns to make them.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Burst {
+    pub(super) start: Duration,
+    pub(super) calls: usize,
+    pub(super) kind: Kind,
+    /// The number and the size of a call's messages in each direction that carries data.
+    pub(super) items: usize,
+    pub(super) item_bytes: usize,
+    pub(super) reader: Reader,
+    /// The time until which handlers hold back their responses, which they then all send at once.
+    pub(super) broadcast: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Kind {
+    Put,
+    Get,
+    Exchange,
+    Download,
+    Upload,
+    Chat,
+}
+
+/// The behaviour of the handler of `Put`, `Exchange` and `Upload`, and otherwise of the caller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Reader {
+    Fast,
+    /// Takes this long for each item.
+    Slow(Duration),
+    /// Stops once, before the item with this index.
+    Paused(usize, Duration),
+    /// Needs one of a few permits, and holds it for this long before it reads.
+    Pool(Duration),
+    /// Waits until the client's previous call has been read.
+    InOrder,
+    /// Waits until the client's next call has been read.
+    InReverseOrder,
+    /// Waits until all its requests are written.
+    WritesFirst,
+}
+
+impl Plan {
+    /// Generates the plan of a seed. Every eighth one uses the default settings.
+    pub fn new(seed: u64) -> Self {
+        let mut random = SmallRng::seed_from_u64(seed);
+        let route = pick(&mut random, &[Route::Direct, Route::Direct, Route::Director, Route::Reverse]);
+        let scale = if seed % 8 == 7 { Scale::Full } else { Scale::Small };
+        let clients = spread(&mut random, 1..=CLIENTS_MAX);
+        let addresses = if random.random() { 1 } else { clients.min(ADDRESSES_MAX) };
+        let count = random.random_range(1..=3);
+        let bytes = scale.budget() * VOLUME_BUDGETS / count;
+        let bursts = (0..count).map(|_| Burst::new(&mut random, scale, clients, bytes).within_limits_of(route));
+        let bursts = bursts.collect();
+        Self { seed, route, scale, clients, addresses, bursts }
+    }
+
+    /// Returns the bytes that may wait in the windows of lanes beyond the budget, because these windows are not scaled.
+    pub(super) fn unscaled_bytes(&self) -> usize {
+        let is_on_lane = |burst: &&Burst| burst.kind == Kind::Exchange && burst.item_bytes <= LANE_BYTES_MAX;
+        let bytes = self.bursts.iter().filter(is_on_lane).map(|burst| burst.calls * burst.item_bytes).sum();
+        if self.scale == Scale::Small { bytes } else { 0 }
+    }
+
+    /// Returns a plan in which one client sends a large item to each of many echoes, and reads the last one first.
+    pub fn echoes_in_reverse_order() -> Self {
+        let scale = Scale::Small;
+        let burst = Burst {
+            start: Duration::ZERO,
+            calls: 100,
+            kind: Kind::Chat,
+            items: 1,
+            item_bytes: scale.message_bytes_max() - ENVELOPE_BYTES,
+            reader: Reader::InReverseOrder,
+            broadcast: Duration::ZERO,
+        };
+        Self { seed: 0, route: Route::Direct, scale, clients: 1, addresses: 1, bursts: vec![burst] }
+    }
+
+    /// Returns a plan in which a caller writes before it reads, while paused downloads have all room ahead of readers.
+    pub fn writer_in_a_passing_shortage() -> Self {
+        let scale = Scale::Small;
+        let downloads = Burst {
+            start: Duration::ZERO,
+            calls: 30,
+            kind: Kind::Download,
+            items: 130,
+            item_bytes: 10_000,
+            reader: Reader::Paused(0, Duration::from_secs(10)),
+            broadcast: Duration::ZERO,
+        };
+        let start = Duration::from_secs(5);
+        let writer = Burst { start, calls: 1, kind: Kind::Chat, items: 170, reader: Reader::WritesFirst, ..downloads };
+        Self { seed: 0, route: Route::Direct, scale, clients: 1, addresses: 1, bursts: vec![downloads, writer] }
+    }
+}
+
+impl Scale {
+    pub(super) fn message_bytes_max(self) -> usize {
+        match self {
+            Self::Full => 4 << 20,
+            Self::Small => 256 << 10,
+        }
+    }
+
+    pub(super) fn budget(self) -> usize {
+        32 * self.message_bytes_max()
+    }
+}
+
+impl Burst {
+    /// Generates calls that carry up to `bytes` together.
+    fn new(random: &mut SmallRng, scale: Scale, clients: usize, bytes: usize) -> Self {
+        let kind = pick(random, &[Kind::Put, Kind::Get, Kind::Exchange, Kind::Download, Kind::Upload, Kind::Chat]);
+        let largest = scale.message_bytes_max() - ENVELOPE_BYTES;
+        let smallest = if random.random_ratio(2, 3) { largest / 16 } else { 10 };
+        let item_bytes = spread(random, smallest..=largest);
+        let messages = (bytes / item_bytes).clamp(1, MESSAGES_MAX);
+        let calls_max = messages.min(CALLS_MAX).min(clients * CALLS_PER_CLIENT_MAX);
+        let calls = if kind.is_unary() { calls_max } else { spread(random, calls_max.div_ceil(32)..=calls_max) };
+        let mut items = if kind.is_unary() { 1 } else { messages / calls };
+        let total = Duration::from_millis(spread(random, 1000..=READING_MS_MAX) as u64);
+        let reader = match random.random_range(0..6) {
+            1 => Reader::Slow(total.min(if kind.is_unary() { UNARY_WORK_MAX } else { total }) / items as u32),
+            2 if !kind.is_unary() => Reader::Paused(random.random_range(0..items), total),
+            3 => Reader::Pool(total / calls as u32),
+            4 if !kind.is_unary() => pick(random, &[Reader::InOrder, Reader::InReverseOrder]),
+            5 if kind == Kind::Chat && item_bytes <= WRITTEN_FIRST_MAX => Reader::WritesFirst,
+            _ => Reader::Fast,
+        };
+        if reader == Reader::WritesFirst {
+            items = items.min(WRITTEN_FIRST_MAX / (item_bytes + 8)).max(1);
+        }
+        let start = Duration::from_millis(random.random_range(0..3000));
+        let is_broadcast = matches!(kind, Kind::Get | Kind::Download) && random.random();
+        let broadcast = if is_broadcast { start + Duration::from_secs(5) } else { Duration::ZERO };
+        Self { start, calls, kind, items, item_bytes, reader, broadcast }
+    }
+
+    /// Unary responses have no credit, so a server that receives them cannot make them wait. They must fit its budget.
+    fn within_limits_of(self, route: Route) -> Self {
+        let cannot_wait = route != Route::Direct && self.kind == Kind::Get;
+        if cannot_wait { Self { calls: self.calls.div_ceil(VOLUME_BUDGETS), ..self } } else { self }
+    }
+}
+
+impl Kind {
+    fn is_unary(self) -> bool {
+        matches!(self, Self::Put | Self::Get | Self::Exchange)
+    }
+}
+
+fn pick<T: Copy>(random: &mut SmallRng, values: &[T]) -> T {
+    *values.choose(random).expect("not empty")
+}
+
+/// Returns a number whose logarithm is uniformly distributed.
+fn spread(random: &mut SmallRng, range: RangeInclusive<usize>) -> usize {
+    let (low, high) = range.into_inner();
+    let logarithm = random.random_range((low as f64).ln()..=(high as f64).ln());
+    (logarithm.exp().round() as usize).clamp(low, high)
+}
+
+const CLIENTS_MAX: usize = 200;
+
+/// Each address is a host, which takes time in every step of the simulation.
+const ADDRESSES_MAX: usize = 20;
+
+/// The data of all calls in one direction, as a multiple of the budget.
+const VOLUME_BUDGETS: usize = 3;
+
+const CALLS_MAX: usize = 1000;
+
+/// The calls of all bursts stay below the default limit of a connection's streams, so that they can be read in order.
+const CALLS_PER_CLIENT_MAX: usize = 300;
+
+const MESSAGES_MAX: usize = 30_000;
+
+/// The room for a request's other arguments.
+const ENVELOPE_BYTES: usize = 1024;
+
+/// The largest message that shares a stream with other calls.
+const LANE_BYTES_MAX: usize = 64 << 10;
+
+const READING_MS_MAX: usize = 400_000;
+const UNARY_WORK_MAX: Duration = Duration::from_secs(40);
+
+/// The data that a caller may write before it reads. No transport buffers an unlimited amount.
+const WRITTEN_FIRST_MAX: usize = 768 << 10;

@@ -1,0 +1,180 @@
+//! Runs the hosts of a plan.
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+    future::pending,
+    rc::Rc,
+    time::Duration,
+};
+
+use futures::future::{join_all, try_join_all};
+use rpcnet::{Client, ClientConfig, Identity, Server, ServerConfig, ServerConfigBuilder};
+use rpcnet_cluster::{ClusterClient, StaticWorkers};
+use tokio::time::sleep;
+use turmoil::{Builder, Result};
+
+use super::{
+    Plan, callers,
+    plan::{Route, Scale},
+    service::{Readers, StoreServer},
+};
+use crate::{BuildSeeded, Report};
+
+/// Runs a plan, and reports each failed or hung call, and a server that has used too much memory.
+pub fn run(plan: &Plan) -> Report {
+    let mut sim = Builder::new()
+        .simulation_duration(2 * callers::PATIENCE)
+        .tick_duration(LATENCY)
+        .min_message_latency(LATENCY)
+        .max_message_latency(LATENCY)
+        .udp_capacity(PACKETS_MAX)
+        .build_seeded(plan.seed);
+    let identity = Identity::self_signed([SERVER]).expect("a valid name");
+    let world = Rc::new(World { plan: plan.clone(), identity, errors: RefCell::default(), peak: Cell::default() });
+    let shared = || Rc::clone(&world);
+    if plan.route == Route::Reverse {
+        sim.client(SERVER, shared().call_clients());
+    } else {
+        let world = shared();
+        sim.host(SERVER, move || Rc::clone(&world).serve());
+    }
+    if plan.route == Route::Director {
+        let world = shared();
+        sim.host(WORKER, move || Rc::clone(&world).work());
+    }
+    for address in 0..plan.addresses {
+        let (name, world) = (format!("client-{address}"), shared());
+        match plan.route {
+            Route::Reverse => sim.host(name, move || Rc::clone(&world).serve_as_clients(address)),
+            _ => sim.client(name, world.call_server(address)),
+        }
+    }
+    let failure = sim.run().err().map(|error| format!("a host has failed: {error}"));
+    let errors = world.errors.take().into_iter().map(|(error, calls)| format!("{calls} calls of {error}"));
+    let mut violations = Vec::from_iter(failure.into_iter().chain(errors));
+    let budgets = world.peak.get().saturating_sub(plan.unscaled_bytes()) as f64 / plan.scale.budget() as f64;
+    if budgets > BUDGETS_MAX {
+        violations.push(format!("a server has used {budgets:.2} times its budget"));
+    }
+    if !violations.is_empty() {
+        violations.push(format!("{plan:?}"));
+    }
+    Report { violations, ends: Vec::new() }
+}
+
+/// The state that all hosts share.
+struct World {
+    plan: Plan,
+    identity: Identity,
+    /// The number of calls with each error.
+    errors: RefCell<BTreeMap<String, usize>>,
+    /// The most memory that a server has used.
+    peak: Cell<usize>,
+}
+
+impl World {
+    async fn serve(self: Rc<Self>) -> Result {
+        if self.plan.route == Route::Direct {
+            return self.work().await;
+        }
+        let workers = StaticWorkers::from_iter([(turmoil::lookup(WORKER), PORT).into()]);
+        let director = StoreServer::forward(ClusterClient::new(workers, self.client_config()?).channel(""));
+        self.watch(&[Server::builder(self.listening().build()?).service(director).start().await?]).await
+    }
+
+    async fn work(self: Rc<Self>) -> Result {
+        let server = Server::builder(self.listening().build()?).service(StoreServer::new(Readers::default()));
+        self.watch(&[server.start().await?]).await
+    }
+
+    async fn call_server(self: Rc<Self>, address: usize) -> Result {
+        try_join_all(self.clients_at(address).map(async |index| -> Result {
+            let client = Client::connect(format!("{SERVER}:{PORT}"), self.client_config()?).await?;
+            self.call(index, client).await;
+            Ok(())
+        }))
+        .await
+        .map(drop)
+    }
+
+    async fn call_clients(self: Rc<Self>) -> Result {
+        let servers = [Server::builder(self.listening().with_calls_to_clients(true).build()?).start().await?];
+        let calls = async {
+            while servers[0].peers().len() < self.plan.clients {
+                sleep(LATENCY).await;
+            }
+            let mut peers = servers[0].peers();
+            peers.sort_by_key(|peer| peer.client.peer_addr());
+            join_all(peers.into_iter().enumerate().map(|(index, peer)| self.call(index, peer.client))).await;
+        };
+        tokio::select! {
+            () = calls => Ok(()),
+            result = self.watch(&servers) => result,
+        }
+    }
+
+    async fn serve_as_clients(self: Rc<Self>, address: usize) -> Result {
+        let start = async |_| -> Result<_> {
+            let server = Server::builder(self.scaled(ServerConfig::without_port()).build()?);
+            let server = server.service(StoreServer::new(Readers::default())).start().await?;
+            let connection = server.connect(format!("{SERVER}:{PORT}"), self.client_config()?).await?;
+            Ok((server, connection))
+        };
+        let (servers, _connections): (Vec<_>, Vec<_>) =
+            try_join_all(self.clients_at(address).map(start)).await?.into_iter().unzip();
+        self.watch(&servers).await
+    }
+
+    fn clients_at(&self, address: usize) -> impl Iterator<Item = usize> {
+        (address..self.plan.clients).step_by(self.plan.addresses)
+    }
+
+    async fn call(&self, index: usize, client: Client) {
+        for error in callers::run(&self.plan, index, client).await {
+            let without_numbers = error.split_inclusive(' ').filter(|word| !word.starts_with("192.168.")).collect();
+            *self.errors.borrow_mut().entry(without_numbers).or_default() += 1;
+        }
+    }
+
+    /// Keeps servers running, and records their memory.
+    async fn watch(&self, servers: &[Server]) -> Result {
+        let monitors = Vec::from_iter(servers.iter().map(Server::monitor));
+        loop {
+            let Some(used) = monitors.iter().map(|monitor| monitor.load().memory_for_messages).max() else {
+                return pending().await;
+            };
+            self.peak.set(self.peak.get().max(used));
+            sleep(LATENCY * monitors.len() as u32).await;
+        }
+    }
+
+    fn listening(&self) -> ServerConfigBuilder {
+        self.scaled(ServerConfig::builder().with_bind_addr(([0, 0, 0, 0], PORT)).with_identity(self.identity.clone()))
+    }
+
+    fn scaled(&self, config: ServerConfigBuilder) -> ServerConfigBuilder {
+        let config = config.with_simulated_network();
+        match self.plan.scale {
+            Scale::Full => config,
+            scale => config.with_max_message_size(scale.message_bytes_max()).with_memory_budget(scale.budget()),
+        }
+    }
+
+    fn client_config(&self) -> Result<ClientConfig> {
+        Ok(ClientConfig::trusting(&self.identity).with_server_name(SERVER).with_simulated_network().build()?)
+    }
+}
+
+const SERVER: &str = "server";
+const WORKER: &str = "worker";
+const PORT: u16 = 7443;
+
+/// The delay of a packet, which is also the step of the simulation.
+const LATENCY: Duration = Duration::from_millis(10);
+
+/// The packets that a socket can receive in one step.
+const PACKETS_MAX: usize = 16_384;
+
+/// The most memory that a server may use, as a multiple of its budget. Each use of memory has a floor beyond it.
+const BUDGETS_MAX: f64 = 1.5;
