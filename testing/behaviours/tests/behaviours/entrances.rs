@@ -16,7 +16,7 @@ use crate::{
     rig::until,
     service::{Handler, Method, WordsClient, WordsServer},
     sessions::{Login, Sessions},
-    settings::{self, MEMBER, MESSAGE_BYTES_MAX, SLOTS},
+    settings::{self, MEMBER, MEMORY_BUDGET, MESSAGE_BYTES_MAX, SLOTS},
 };
 
 const PIPE_BYTES: usize = 64 * 1024;
@@ -71,7 +71,7 @@ impl Servers {
     }
 
     async fn add_worker(&mut self, handler: &Handler) {
-        let config = self.config().with_max_message_size(MESSAGE_BYTES_MAX);
+        let config = self.config().with_max_message_size(MESSAGE_BYTES_MAX).with_memory_budget(MEMORY_BUDGET);
         let mut builder = self.builder(config).service(service(handler));
         if self.column.has_slots {
             builder = builder.slots(SLOTS, ["Words"]);

@@ -22,6 +22,9 @@ pub(crate) const SLOTS: usize = 5;
 /// The worker's limit. Directors, gateways and clients have their higher defaults.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 70_000;
 
+/// The worker's budget.
+pub(crate) const MEMORY_BUDGET: usize = 32 * MESSAGE_BYTES_MAX;
+
 pub(crate) const ANY_PORT: &str = "127.0.0.1:0";
 
 /// The name in the certificate that all servers and clients share.

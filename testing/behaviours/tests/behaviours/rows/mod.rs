@@ -5,6 +5,7 @@ mod calls;
 mod cancellation;
 mod deadlines;
 mod errors;
+mod flow;
 mod handlers;
 mod login;
 mod metadata;
@@ -69,6 +70,8 @@ pub(crate) fn table() -> Vec<Row> {
         row!(sizes::oversized_request_is_refused, NEEDS_SERVER),
         row!(sizes::oversized_item_fails_an_upload, NEEDS_SERVER, NEEDS_REQUEST_STREAMS),
         row!(sizes::oversized_response_fails_as_executed, NEEDS_SERVER),
+        row!(flow::waiting_uploads_slow_only_themselves, NEEDS_NO_SLOTS, NEEDS_REQUEST_STREAMS, NEEDS_CREDIT),
+        row!(flow::burst_beyond_the_budget_waits, NEEDS_SERVER, NEEDS_NO_SLOTS, NEEDS_WAITING_REQUESTS),
         row!(errors::typed_error_keeps_its_class),
         row!(errors::typed_error_ends_each_kind_of_call),
         row!(errors::unexpected_error_hides_its_text),
@@ -107,6 +110,19 @@ const NEEDS_SERVER: Rule = Rule {
 
 const NEEDS_SLOTS: Rule =
     Rule { columns: |column| !column.has_slots, exception: NotApplicable("without slots, there is no queue") };
+
+const NEEDS_NO_SLOTS: Rule =
+    Rule { columns: |column| column.has_slots, exception: NotApplicable("slots make calls wait for each other") };
+
+const NEEDS_CREDIT: Rule = Rule {
+    columns: |column| column.entrance == Entrance::Grpc,
+    exception: NotApplicable("unread requests share the window of their HTTP/2 connection"),
+};
+
+const NEEDS_WAITING_REQUESTS: Rule = Rule {
+    columns: |column| column.entrance == Entrance::Grpc,
+    exception: NotApplicable("requests cannot wait in HTTP/2, so the gateway has a maximum instead of the budget"),
+};
 
 const NEEDS_DIRECTOR: Rule =
     Rule { columns: |column| !column.has_director(), exception: NotApplicable("there is no director") };
