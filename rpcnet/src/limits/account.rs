@@ -330,7 +330,7 @@ const CONNECTIONS_GUARANTEED: usize = 64;
 
 /// The number of unaccepted streams that the connections of a peer may have together. Sessions accept the streams of
 /// calls at once, so only a flood or streams without requests reach it. Each takes up to 5 KB.
-const UNACCEPTED_STREAMS_MAX: usize = 32_768;
+const UNACCEPTED_STREAMS_MAX: usize = 16_384;
 
 /// The number of a peer's handlers that may wait for each thread of the runtime. The runtime runs tasks in the order of
 /// their arrival, so the handlers of other peers wait for this many polls. With fewer, threads would become idle before

@@ -237,7 +237,7 @@ impl Share {
         self.accounts.memory.is_plentiful() || self.standing(|standing| standing.allows(Use::Ahead, 0))
     }
 
-    /// Returns whether the streams without a request, of all clients, take so little that more may be accepted.
+    /// Returns whether the streams without a call, of all clients, take so little that more may be accepted.
     pub(crate) fn has_room_for_unused_streams(&self) -> bool {
         self.limits().when_full() == WhenFull::Refuse || self.standing(|standing| standing.is_within_floor(Use::Stream))
     }

@@ -70,7 +70,7 @@ pub(crate) struct Session {
     has_uploaded: Notify,
     drain: Drain,
     duplex: Option<Box<Duplex>>,
-    /// The number of streams on which no request has started.
+    /// The number of streams on which no request has started, or whose refusal is not acknowledged.
     unused_streams: AtomicUsize,
     /// Whether a lane has used up its turn in the current poll of the session.
     is_turn_over: AtomicBool,

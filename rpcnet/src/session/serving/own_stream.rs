@@ -15,6 +15,7 @@ use crate::{
     carrier::{FrameReceiver, SendStream},
     codec::Body,
     dispatch::{AdmittedCall, Arrival, DECODING_PAUSE, ReplyFuture, Starter, count_late_refusal, no_memory},
+    lifecycle::CountGuard,
     limits::{CallCharge, MemoryReservation, SMALL_MESSAGE_BYTES, STREAM_BYTES, Until, Use, WhenFull},
     proto::{Compression, Flow, FrameKind, RequestHead, put_frame},
     service::Reply,
@@ -128,7 +129,8 @@ async fn refuse(
     refusal: Reply,
 ) -> Result<(), RpcError> {
     session.stop_reading(&mut frames);
-    if let Ok(mut stream) = MemoryReservation::of_stream(&session.share) {
+    if let Ok(mut stream) = session.reserve_stream(Use::Stream) {
+        let _unused = CountGuard::begin(&session.unused_streams);
         stream.set_until(Until::Transferred);
         return respond(session, frames, send, call_id, refusal, &mut stream).await;
     }

@@ -243,7 +243,7 @@ impl Session {
     }
 
     /// Counts the memory of an idle stream. This fails only at a maximum that the user has set.
-    fn reserve_stream(&self, usage: Use) -> Result<MemoryReservation, RpcError> {
+    pub(super) fn reserve_stream(&self, usage: Use) -> Result<MemoryReservation, RpcError> {
         match self.share.limits().when_full() {
             WhenFull::Wait => Ok(MemoryReservation::of_server(&self.share, usage, STREAM_BYTES)),
             WhenFull::Refuse => MemoryReservation::of_stream(&self.share),
@@ -255,8 +255,8 @@ impl Session {
             && !self.share.has_room_for_unused_streams()
     }
 
-    /// Waits until the client has sent the requests of its open streams, and has read their credit. Its further streams
-    /// take less memory in the carrier.
+    /// Waits until the client has sent the requests of its open streams, and has read their credit or refusals. Its
+    /// further streams take less memory in the carrier.
     async fn until_more_streams_fit(&self) {
         while (self.credits.due_count() > UNSENT_GRANTS_MAX || self.has_many_unused_streams())
             && self.carrier.close_reason().is_none()
@@ -281,7 +281,7 @@ const ABANDONED_INTERVAL: Duration = Duration::from_millis(1);
 /// from connecting.
 const UNCOUNTED_LANES: usize = 4;
 
-/// The number of streams without a request that a connection may always have. Clients send a request as soon as they
+/// The number of streams without a call that a connection may always have. Clients send a request as soon as they
 /// open a stream, but the packets of a burst can arrive in any order.
 const UNUSED_STREAMS_GUARANTEED: usize = 4;
 const SILENCE_GRACE: Duration = Duration::from_secs(1);
