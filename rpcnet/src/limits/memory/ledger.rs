@@ -17,6 +17,8 @@ pub(crate) struct Ledger<C> {
     limits: MemoryLimits,
     stall: StallRule,
     server: Totals,
+    /// The part of `server` that addresses hold beyond [`MemoryLimits::floor_of_address`], for each use.
+    beyond_floors: Totals,
     addresses: Slab<Address>,
     address_ids: RepeatableMap<PeerKey, usize>,
     connections: Slab<Connection<C>>,
@@ -115,6 +117,7 @@ impl<C: Clone> Ledger<C> {
             limits,
             stall,
             server,
+            beyond_floors: Totals::default(),
             addresses,
             address_ids,
             connections,
@@ -149,7 +152,8 @@ impl<C: Clone> Ledger<C> {
     pub(crate) fn standing(&self, ConnectionId(id): ConnectionId) -> Standing<'_> {
         let connection = &self.connections[id];
         let address = &self.addresses[connection.address].totals;
-        Standing { limits: &self.limits, server: &self.server, address, connection: &connection.totals }
+        let Self { limits, server, beyond_floors, .. } = self;
+        Standing { limits, server, beyond_floors, address, connection: &connection.totals }
     }
 
     /// Returns the bytes that all connections hold.
@@ -316,10 +320,14 @@ impl<C: Clone> Ledger<C> {
     fn count(&mut self, id: HoldingId, usage: Use, bytes: usize) {
         let holding = &mut self.holdings[id.0];
         let connection = &mut self.connections[holding.connection];
-        for totals in [&mut self.server, &mut self.addresses[connection.address].totals, &mut connection.totals] {
+        let address = &mut self.addresses[connection.address].totals;
+        let beyond_floor = |bytes: usize| bytes.saturating_sub(self.limits.floor_of_address());
+        self.beyond_floors.subtract(holding.usage, beyond_floor(address[holding.usage]).min(holding.bytes));
+        for totals in [&mut self.server, &mut *address, &mut connection.totals] {
             totals.subtract(holding.usage, holding.bytes);
             totals.add(usage, bytes);
         }
+        self.beyond_floors.add(usage, beyond_floor(address[usage]).min(bytes));
         holding.usage = usage;
         holding.bytes = bytes;
         if bytes == 0 {

@@ -111,6 +111,7 @@ pub(crate) struct MemoryLimits {
 pub(crate) struct Standing<'a> {
     pub(super) limits: &'a MemoryLimits,
     pub(super) server: &'a Totals,
+    pub(super) beyond_floors: &'a Totals,
     pub(super) address: &'a Totals,
     pub(super) connection: &'a Totals,
 }
@@ -215,7 +216,9 @@ impl Standing<'_> {
     }
 
     pub(crate) fn is_within_floor(&self, usage: Use) -> bool {
-        let held = self.held_for(usage).with(1);
+        let own_excess = self.address[usage].saturating_sub(self.limits.floor_of_address());
+        let excess_of_others = LimitUsage { server: self.beyond_floors[usage] - own_excess, ..LimitUsage::default() };
+        let held = self.held_for(usage).without(excess_of_others).with(1);
         held.connection <= self.limits.connection_max.div_ceil(FLOOR_PART)
             && held.is_fair(self.floor(), 1, Purpose::New)
     }
@@ -247,6 +250,11 @@ impl MemoryLimits {
     /// Returns the usage up to which every connection is within its share.
     pub(super) fn plentiful_up_to(&self) -> usize {
         self.connection_max / 4
+    }
+
+    /// Returns the most that one address takes from the floor of the others, however much it holds.
+    pub(super) fn floor_of_address(&self) -> usize {
+        self.budget / FLOOR_PART / 4 * 3
     }
 
     /// Returns the memory that stalled calls may keep while others wait. It is half a floor.

@@ -47,6 +47,18 @@ fn revoked(ledger: &Ledger<u8>, ids: &[HoldingId]) -> Vec<HoldingId> {
     ids.iter().copied().filter(|id| ledger.is_revoked(*id)).collect()
 }
 
+#[test]
+fn one_address_cannot_take_the_floor_of_another() {
+    let (mut ledger, connections) = ledger(3, 2);
+    let unread = ledger.add(connections[0], Until::Transferred);
+    ledger.set(unread, Use::SmallResponse, BUDGET + MESSAGE);
+    let granted = [1, 2].map(|index| {
+        let id = ask(&mut ledger, connections[index], Use::SmallResponse, 1000, Until::Responded);
+        ledger.bytes(id)
+    });
+    assert_eq!(granted, [1000, 0]);
+}
+
 #[derive(Clone, Debug)]
 enum Step {
     Ask { connection: usize, usage: Use, bytes: usize },
@@ -83,7 +95,9 @@ proptest! {
         for step in steps {
             apply(&mut ledger, &connections, &mut open, step);
             prop_assert_eq!(ledger.held(), open.iter().map(|id| ledger.bytes(*id)).sum::<usize>());
-            prop_assert!(ledger.held() <= BUDGET + MESSAGE + (USES.len() - 1) * (BUDGET / 8 + MESSAGE));
+            // One address can fill a floor, and the others a further quarter.
+            let floor_max = (BUDGET / 8 + MESSAGE) + (BUDGET / 8 / 4 + MESSAGE);
+            prop_assert!(ledger.held() <= BUDGET + MESSAGE + USES.len() * floor_max);
             prop_assert_eq!(revoked(&ledger, &open), [], "the server's own delay is not the client's fault");
         }
     }
