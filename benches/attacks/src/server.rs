@@ -59,8 +59,7 @@ impl Victim for Handler {
     }
 
     async fn items(&self, bytes: u64) -> Result<impl Stream<Item = Result<Bytes, String>>, String> {
-        let item = Bytes::from(vec![7; bytes.min(BYTES_MAX) as usize]);
-        Ok(stream::repeat_with(move || Ok(item.clone())))
+        Ok(stream::repeat_with(move || Ok(vec![7; bytes.min(BYTES_MAX) as usize].into())))
     }
 
     async fn ignore(&self, chunks: Streaming<Bytes>) -> Result<(), String> {

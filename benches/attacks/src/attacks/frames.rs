@@ -10,7 +10,7 @@ use crate::hostile::{
 };
 
 /// Writes the same frames repeatedly.
-async fn flood(send: &mut SendStream, hostile: &Hostile, frames: &[u8]) -> Result<()> {
+pub(super) async fn flood(send: &mut SendStream, hostile: &Hostile, frames: &[u8]) -> Result<()> {
     let batch = Bytes::from(frames.repeat(1000));
     loop {
         send.write_chunk(batch.clone()).await?;

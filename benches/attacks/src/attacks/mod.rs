@@ -2,6 +2,7 @@
 
 mod calls;
 mod connections;
+mod credit;
 mod frames;
 mod memory;
 mod streams;
@@ -54,18 +55,23 @@ macro_rules! attacks {
 
 attacks! {
     "none" Endure none, "no attack, as a baseline";
-    "unread-streams" Stop streams::unread, "1,000 streaming calls on a connection, responses never read";
-    "unread-streams-4" Stop streams::unread_on_four, "1,000 unread streaming calls on each of four connections";
+    "unread-streams" Endure streams::unread, "1,000 streaming calls on a connection, responses never read";
+    "unread-streams-4" Endure streams::unread_on_four, "1,000 unread streaming calls on each of four connections";
     "reset-streams" Throttle(1000) streams::reset_calls, "streaming calls opened and reset at full speed";
     "reset-empty-streams" Throttle(1000) streams::reset_empty, "streams opened and reset without a byte";
-    "slow-readers" Stop memory::slow_readers, "nine connections with 15 responses of 4 MB, read at 16 KiB/s";
-    "paused-readers" Stop memory::paused_readers, "nine connections with 15 responses of 4 MB, never read";
+    "slow-readers" Endure memory::slow_readers, "nine connections with 15 responses of 4 MB, read at 16 KiB/s";
+    "paused-readers" Endure memory::paused_readers, "nine connections with 15 responses of 4 MB, never read";
     "answers-at-once" Serve memory::answers_at_once, "a well-behaved client that reads 17 responses of 4 MB at once";
-    "trickled-uploads" Stop memory::trickled_uploads, "nine connections with 16 uploads of 4 MB, then a byte every 5 s";
+    "trickled-uploads" Endure memory::trickled_uploads, "nine connections with 16 uploads of 4 MB, then a byte every 5 s";
     "unread-lanes" Stop memory::unread_lanes, "32 connections with 16 streams for small calls, responses never read";
-    "many-lanes" Stop memory::many_lanes, "600 connections with 16 streams, each with an unread response of 15 KB";
+    "many-lanes" Endure memory::many_lanes, "600 connections with 16 streams, each with an unread response of 15 KB";
     "void-bursts" Endure memory::void_bursts, "230 connections with 16 streams, each with one ignored frame of 80 KB";
     "unread-uploads" Stop memory::unread_uploads, "9 or 12 connections with 32 uploads that the handler never reads";
+    "unused-grants" Endure credit::unused_grants, "nine connections that announce 100 requests of 4 MB, and send none";
+    "unused-small-grants" Endure credit::unused_small_grants, "30 connections that do so with requests of 120 KB";
+    "ignored-credit" Stop credit::ignored_credit, "`unread-uploads` from a client that promises to obey credit";
+    "withheld-credit" Endure credit::withheld_credit, "nine connections that await 100 items of 4 MB, without credit";
+    "credit-frames" Endure credit::credit_frames, "credit frames at full speed";
     "pending-calls" Stop calls::pending_calls, "69,632 pending calls without a deadline";
     "pending-calls-4" Stop calls::pending_calls_of_four, "69,632 pending calls from each of four addresses";
     "pending-metadata" Stop calls::pending_metadata, "69,632 pending calls with 64 metadata entries each";

@@ -49,7 +49,7 @@ pub(super) async fn reopened(hostile: Hostile) {
 }
 
 pub(super) async fn refused(hostile: Hostile) {
-    // The server counts 8 KiB for each stream, so it has memory for about 15,400 of them.
+    // The server counts 8 KiB for each refused stream until its response is acknowledged.
     let call = Request::new("unknown", &[]).frame();
     // A refusal has 14 bytes.
     let windows = Windows { stream: 8, connection: 64 << 10 };
@@ -59,7 +59,6 @@ pub(super) async fn refused(hostile: Hostile) {
 pub(super) async fn silent(hostile: Hostile) {
     swarm(hostile, 70, Windows::NARROW, async |peer, hostile| {
         let mut streams = Vec::new();
-        // The server permits fewer streams on later connections of an address.
         while streams.len() <= 250
             && let Some(stream) = peer.link.open_bi().now_or_never()
         {

@@ -10,4 +10,4 @@ pub(crate) use connection::{ATTACKER, Hostile, Peer, Windows};
 pub(crate) use link::{Link, RecvStream, SendStream};
 pub(crate) use log::{Log, Observations};
 pub(crate) use message::{arguments, binary, number, tiny_arrays};
-pub(crate) use wire::{CALL, CONTROL, Request, STREAMING, frame, kind, read_frame, status};
+pub(crate) use wire::{CALL, CONTROL, Request, STREAMING, field, frame, kind, read_frame, status};

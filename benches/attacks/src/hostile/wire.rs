@@ -14,6 +14,7 @@ pub(crate) const STREAMING: u8 = 0x05;
 pub(crate) mod kind {
     pub(crate) const HELLO: u8 = 0x81;
     pub(crate) const PING: u8 = 0x02;
+    pub(crate) const CREDIT: u8 = 0x0b;
     pub(crate) const REQUEST: u8 = 0x90;
     pub(crate) const RESPONSE: u8 = 0x91;
     pub(crate) const CANCEL: u8 = 0x12;
@@ -22,6 +23,16 @@ pub(crate) mod kind {
     pub(crate) const FRAGMENT: u8 = 0xa0;
     pub(crate) const MESSAGE: u8 = 0xa1;
 }
+
+/// Tags of fields.
+pub(crate) mod field {
+    pub(crate) const METADATA: u8 = 0x01;
+    pub(crate) const WAITING: u8 = 0x0c;
+    pub(crate) const CREDIT: u8 = 0x0d;
+}
+
+/// The feature of a hello with which a client promises to obey credit.
+pub(crate) const OBEYS_CREDIT: u32 = 1 << 9;
 
 /// Encodes a frame.
 pub(crate) fn frame(kind: u8, payload: &[u8]) -> Vec<u8> {
@@ -45,12 +56,13 @@ pub(crate) fn status(response: &[u8]) -> Result<(u32, u8)> {
 }
 
 /// Encodes a hello frame for protocol version 1 with large limits.
-pub(crate) fn hello() -> Vec<u8> {
+pub(crate) fn hello(features: u32) -> Vec<u8> {
     let mut payload = b"rpcn".to_vec();
     payload.extend_from_slice(&1_u16.to_le_bytes());
     payload.extend_from_slice(&1_u16.to_le_bytes());
     payload.extend_from_slice(&u32::MAX.to_le_bytes());
     payload.extend_from_slice(&u64::MAX.to_le_bytes());
+    payload.extend_from_slice(&features.to_le_bytes());
     frame(kind::HELLO, &payload)
 }
 
@@ -61,17 +73,23 @@ pub(crate) struct Request<'a> {
     pub(crate) call_id: u32,
     /// The encoded metadata entries. May be empty.
     pub(crate) metadata: &'a [u8],
+    /// The tag and the value of another field.
+    pub(crate) field: Option<(u8, u32)>,
     /// The encoded arguments. Empty if they are sent in separate frames.
     pub(crate) message: &'a [u8],
 }
 
 impl<'a> Request<'a> {
     pub(crate) fn new(method: &'a str, message: &'a [u8]) -> Self {
-        Self { method, call_id: 0, metadata: &[], message }
+        Self { method, call_id: 0, metadata: &[], field: None, message }
     }
 
     pub(crate) fn with_id(self, call_id: u32) -> Self {
         Self { call_id, ..self }
+    }
+
+    pub(crate) fn with_field(self, tag: u8, value: u32) -> Self {
+        Self { field: Some((tag, value)), ..self }
     }
 
     /// Encodes the request's frame.
@@ -79,12 +97,13 @@ impl<'a> Request<'a> {
         let mut payload = self.call_id.to_le_bytes().to_vec();
         payload.extend_from_slice(&0_u32.to_le_bytes());
         payload.extend_from_slice(&method_id(self.method).to_le_bytes());
-        payload.push(u8::from(!self.metadata.is_empty()));
-        if !self.metadata.is_empty() {
-            payload.extend_from_slice(&(self.metadata.len() as u16 + 3).to_le_bytes());
-            payload.push(0x01);
-            payload.extend_from_slice(&(self.metadata.len() as u16).to_le_bytes());
-            payload.extend_from_slice(self.metadata);
+        let encode = |tag: u8, value: &[u8]| [&[tag], &(value.len() as u16).to_le_bytes()[..], value].concat();
+        let mut fields = if self.metadata.is_empty() { Vec::new() } else { encode(field::METADATA, self.metadata) };
+        fields.extend(self.field.iter().flat_map(|(tag, value)| encode(*tag, &value.to_le_bytes())));
+        payload.push(u8::from(!fields.is_empty()));
+        if !fields.is_empty() {
+            payload.extend_from_slice(&(fields.len() as u16).to_le_bytes());
+            payload.extend_from_slice(&fields);
         }
         payload.extend_from_slice(self.message);
         frame(kind::REQUEST, &payload)

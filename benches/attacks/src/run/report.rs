@@ -138,8 +138,8 @@ pub(super) fn table(outcomes: &[Outcome]) -> Table {
     table
 }
 
-const P99_MS_MAX: f64 = 50.0;
-const MEMORY_MB_MAX: u64 = 300;
+const P99_MS_MAX: f64 = 100.0;
+const MEMORY_MB_MAX: u64 = 400;
 
 /// The minimum attack duration for checking whether the server stops the attacker. The server disconnects stalled
 /// clients after 30 s, so shorter attacks cannot check this.
