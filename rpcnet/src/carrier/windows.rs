@@ -35,7 +35,7 @@ impl Windows {
     pub(crate) fn for_responses(settings: &ConnectionSettings) -> Self {
         let all = Self::of_client(settings);
         let requests = if settings.is_duplex { all.part_for_requests() } else { 0 };
-        // A carrier does not announce the last eighth of a stream's window, so data for it would stay with its sender.
+        // A carrier announces the end of a stream's window late, so data for it would stay with its sender.
         Self { connection: all.connection - requests, stream: all.stream - all.stream / 8 }
     }
 }

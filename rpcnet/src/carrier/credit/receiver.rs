@@ -115,8 +115,9 @@ impl Receiver {
     }
 }
 
-/// The number of steps in which a window moves by its size. Up to one of them is not announced.
-const STEPS: usize = 8;
+/// The number of steps in which a window moves by its size. Up to one of them is not announced, and each
+/// costs the receiver a write.
+const STEPS: usize = 4;
 
 /// A stream that takes longer than this for a step is slow.
 const SLOW_STEP: Duration = Duration::from_secs(1);

@@ -177,7 +177,7 @@ impl Sending {
 
 impl Receiving {
     pub(super) fn new(window: u64) -> Self {
-        Self { window: Window::new(window, 8), ..Self::default() }
+        Self { window: Window::new(window, 4), ..Self::default() }
     }
 
     /// Records that the peer has sent everything up to `offset`, and perhaps the end.
