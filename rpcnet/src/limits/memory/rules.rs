@@ -149,10 +149,9 @@ impl Standing<'_> {
 
     /// Returns whether a unary response that needs `more` bytes is delivered.
     pub(crate) fn keeps_result(&self, more: usize) -> bool {
-        let after = self.charged().with(more);
         match self.limits.when_full {
-            WhenFull::Wait => !self.limits.is_excessive(after),
-            WhenFull::Refuse => self.is_within_share(after, Purpose::Existing),
+            WhenFull::Wait => !self.limits.is_excessive(self.towards_excess().with(more)),
+            WhenFull::Refuse => self.is_within_share(self.charged().with(more), Purpose::Existing),
         }
     }
 
@@ -186,7 +185,14 @@ impl Standing<'_> {
 
     /// Returns whether the server uses more than twice its budget, and this address too much of it.
     pub(crate) fn is_excessive(&self) -> bool {
-        self.limits.is_excessive(self.charged())
+        self.limits.is_excessive(self.towards_excess())
+    }
+
+    /// Leaves out the connection's unread data. A burst fills its window before any of it can be read or refused, and
+    /// that window can exceed a small budget.
+    fn towards_excess(&self) -> LimitUsage {
+        let unread = if self.limits.when_full == WhenFull::Wait { self.connection[Use::Unread] } else { 0 };
+        self.charged().without(LimitUsage::default().with(unread))
     }
 
     /// Returns the bytes that count towards the budget.

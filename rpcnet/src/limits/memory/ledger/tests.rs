@@ -59,6 +59,14 @@ fn one_address_cannot_take_the_floor_of_another() {
     assert_eq!(granted, [1000, 0]);
 }
 
+#[test]
+fn a_burst_in_its_own_window_does_not_make_a_connection_excessive() {
+    let (mut ledger, connections) = ledger(2, 1);
+    let unread = ledger.add(connections[0], Until::Transferred);
+    ledger.set(unread, Use::Unread, 3 * BUDGET);
+    assert_eq!([0, 1].map(|index| ledger.standing(connections[index]).is_excessive()), [false, true]);
+}
+
 #[derive(Clone, Debug)]
 enum Step {
     Ask { connection: usize, usage: Use, bytes: usize },
