@@ -178,6 +178,8 @@ impl Connection {
         super::windows::STREAM_WINDOW_BYTES as usize
     }
 
+    pub(super) fn widen_streams(&self) {}
+
     pub(super) fn close(&self, code: CloseCode) {
         self.end.change(|state| *state.closed.get_or_insert(code));
     }

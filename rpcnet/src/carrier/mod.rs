@@ -141,6 +141,11 @@ impl Connection {
         by_carrier!(self, connection => connection.send_buffer_bytes())
     }
 
+    /// Lets the windows of bidirectional streams grow, because the peer obeys credit.
+    pub(crate) fn widen_streams(&self) {
+        by_carrier!(self, connection => connection.widen_streams());
+    }
+
     /// Waits until the data that counts as acknowledged has reached the peer's process, or the connection has ended.
     pub(crate) async fn delivered(&self) {
         by_carrier!(self, connection => connection.delivered().await);

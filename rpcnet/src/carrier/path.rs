@@ -28,6 +28,9 @@ pub(crate) struct Path {
     timeouts: AtomicU32,
     smoothed_rtt_us: AtomicU32,
     min_rtt_us: AtomicU32,
+    /// QUIC's congestion window in bytes.
+    #[cfg(not(browser))]
+    congestion_window: AtomicU32,
     /// The number of packets received from the peer.
     heard: WrappingCounter,
     /// How often the data of streams has been sent or received. Pings and acknowledgements do not count.
@@ -76,6 +79,17 @@ impl Path {
         if timeouts >= TIMEOUTS_MAX && before < TIMEOUTS_MAX {
             self.unanswered.notify_one();
         }
+    }
+
+    #[cfg(not(browser))]
+    #[inline]
+    pub(crate) fn record_congestion_window(&self, bytes: u32) {
+        self.congestion_window.store(bytes, Ordering::Relaxed);
+    }
+
+    #[cfg(not(browser))]
+    pub(crate) fn congestion_window(&self) -> usize {
+        self.congestion_window.load(Ordering::Relaxed) as usize
     }
 
     /// Records a received packet. May only be called by the endpoint's task.

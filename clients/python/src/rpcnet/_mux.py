@@ -16,7 +16,10 @@ from ._pacing import SMALL_BYTES, Pacing
 from ._qmux import OF_SERVER, RECORD_BYTES, UNIDIRECTIONAL, Parameters, read_varint, varints
 from ._signal import Signal
 
+# A stream's window grows from this size to the data that its rate puts into one round trip.
 _WINDOW = 1 << 20
+_WINDOW_MAX = 4 << 20
+_STREAM_BYTES_PER_SECOND = 125_000_000
 QUEUED_BYTES = 256 << 10
 _BATCH_BYTES = 64 << 10
 _FRAME_DATA_BYTES = RECORD_BYTES - 32
@@ -52,6 +55,7 @@ class Stream:
         self.on_input: Callable[[], None] = self.readable.set
         self.received = 0
         self.limit = _WINDOW
+        self.window = _WINDOW
         self.has_ended = only_sends
         self.was_reset = False
         self.is_dropped = only_sends  # Nobody reads it.
@@ -111,7 +115,7 @@ class Stream:
             self.mux.schedule(self)
 
     def is_window_due(self) -> bool:
-        return self.limit - self.received + len(self.inbox) <= _WINDOW * 3 // 4
+        return self.limit - self.received + len(self.inbox) <= self.window - _WINDOW // 4
 
     def drop(self) -> None:
         """Discards the data that has arrived, and asks the peer to send no more."""
@@ -469,7 +473,9 @@ class Mux:
             stream.is_stop_due = False
             frames.append(varints(qmux.STOP, stream.id, 0))
         elif stream.is_window_due() and not stream.has_ended and not stream.is_dropped:
-            stream.limit = stream.received - len(stream.inbox) + _WINDOW
+            in_flight = self.liveness.shortest_round_trip * _STREAM_BYTES_PER_SECOND
+            stream.window = max(stream.window, int(min(in_flight, _WINDOW_MAX)))
+            stream.limit = stream.received - len(stream.inbox) + stream.window
             frames.append(varints(qmux.MAX_STREAM_DATA, stream.id, stream.limit))
 
         stream_credit = min(stream.credit, stream.granted) - stream.sent

@@ -12,6 +12,8 @@ const STEP_MAX = 1024 * 1024;
 const WINDOW_MIN = 2 * STEP_MIN;
 const GROWTH_MAX = 3; // For each confirmed byte. The first burst through a traffic shaper looks like a fast link.
 const ASYMMETRY_MAX = 16; // How much faster than the peer this end may send while answers wait behind the peer's data.
+const STREAM_WINDOW_MAX = 4 * 1024 * 1024;
+const STREAM_RATE = 125_000; // The bytes per millisecond for which the window of a stream grows.
 const PINGS_MAX = 64; // The number of unanswered pings that are recorded. Further ones replace the latest.
 
 /** An amount of stream data, and the time at which it was reached. */
@@ -28,6 +30,11 @@ export class InFlight {
   #peersBulk = 0; // The total size of the large records that have arrived.
   #baseRoundTrip?: number; // The duration of a ping that waits in no queue.
   #unanswered: Ping[] = [];
+
+  /** Returns the window with which the peer can fill this link with one stream. */
+  get streamWindow(): number {
+    return Math.min(Math.floor(STREAM_RATE * (this.#baseRoundTrip ?? 0)), STREAM_WINDOW_MAX);
+  }
 
   /** Returns the stream data that the next record may contain. */
   get budget(): number {

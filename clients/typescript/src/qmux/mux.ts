@@ -190,7 +190,7 @@ export class Mux {
       this.#out.varints(FrameType.stop, stream.id, 0);
       stream.isStopSent = true;
     } else if (stream.window.isDue) {
-      this.#out.varints(FrameType.maxStreamData, stream.id, stream.window.advance());
+      this.#out.varints(FrameType.maxStreamData, stream.id, stream.window.advance(this.#inFlight.streamWindow));
     }
   }
 

@@ -20,7 +20,7 @@ export class Window {
   used = 0;
   #limit = 0; // The part of `released` that the peer knows.
   released = 0;
-  readonly #size: number;
+  #size: number;
   readonly #errorCode: number;
 
   constructor(size: number, errorCode: number) {
@@ -39,8 +39,9 @@ export class Window {
     return this.released - this.#limit >= Math.max(1, Math.floor(this.#size / 10));
   }
 
-  /** Moves the window, and returns the limit to announce. */
-  advance(): number {
+  /** Moves the window, grows it to `size`, and returns the limit to announce. */
+  advance(size = 0): number {
+    this.#size = Math.max(this.#size, size);
     this.#limit = this.released;
     return this.#size + this.#limit;
   }

@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use super::Credits;
 use crate::{
     call::WindowMemory,
+    carrier::Windows,
     proto::{FIRST_CREDIT_BYTES, Grant},
     sys::runtime::Instant,
 };
@@ -22,6 +23,8 @@ pub(crate) struct Receiver {
     /// The offset up to which the peer may send.
     limit: u64,
     window: usize,
+    /// The largest window of a stream whose reader has not shown that it keeps up, and that of one whose reader has.
+    first_window: usize,
     window_max: usize,
     granted_at: Instant,
 }
@@ -32,7 +35,8 @@ impl Receiver {
         credits: &Arc<Credits>,
         (stream, read): (u64, u64),
         memory: Box<dyn WindowMemory>,
-        window_max: usize,
+        windows: Windows,
+        round_trip: Duration,
     ) -> Self {
         Self {
             credits: Arc::clone(credits),
@@ -42,14 +46,15 @@ impl Receiver {
             covered: 0,
             limit: FIRST_CREDIT_BYTES as u64,
             window: FIRST_CREDIT_BYTES,
-            window_max,
+            first_window: windows.stream as usize,
+            window_max: windows.of_fast_stream(round_trip),
             granted_at: Instant::now(),
         }
     }
 
     /// Widens the window before the peer knows it.
     pub(crate) fn open(&mut self) {
-        self.resize(self.window_max);
+        self.resize(self.first_window);
     }
 
     /// Returns the number of unread bytes that the peer has sent, or may send.
@@ -65,17 +70,19 @@ impl Receiver {
     #[inline]
     pub(crate) fn on_read(&mut self, bytes: usize) {
         self.read += bytes as u64;
-        let step = (self.window / STEPS).max(FIRST_CREDIT_BYTES / 2);
+        let step = (self.window / STEPS).clamp(FIRST_CREDIT_BYTES / 2, STEP_BYTES_MAX);
         if self.start() + (self.window - step) as u64 >= self.limit {
             // The window of a slow stream would only take memory from the fast ones.
             let is_slow = self.granted_at.elapsed() > SLOW_STEP;
-            self.grant(if is_slow { self.window / 2 } else { self.window_max });
+            // The first step may only have filled the queue of a handler that does not read.
+            let fast_window = if self.read < STEP_BYTES_MAX as u64 { self.first_window } else { self.window_max };
+            self.grant(if is_slow { self.window / 2 } else { fast_window });
         }
     }
 
     /// Widens the window, because the peer has used it up. A caller may write for a while before its handler reads.
     pub(crate) fn widen(&mut self) {
-        self.grant(self.window_max);
+        self.grant(self.first_window);
     }
 
     /// Grants the next `bytes` in addition to the window. The caller has reserved their memory.
@@ -118,6 +125,7 @@ impl Receiver {
 /// The number of steps in which a window moves by its size. Up to one of them is not announced, and each
 /// costs the receiver a write.
 const STEPS: usize = 4;
+const STEP_BYTES_MAX: usize = 256 * 1024;
 
 /// A stream that takes longer than this for a step is slow.
 const SLOW_STEP: Duration = Duration::from_secs(1);

@@ -1,10 +1,14 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::proto::{FIRST_CREDIT_BYTES, HEADER_BYTES};
+use crate::{
+    carrier::Windows,
+    proto::{FIRST_CREDIT_BYTES, HEADER_BYTES},
+};
 
 const WINDOW: usize = 1 << 20;
 const CONNECTION_WINDOW: usize = 18 * WINDOW;
+const WINDOWS: Windows = Windows { connection: CONNECTION_WINDOW as u64, stream: WINDOW as u64, stream_max: 4 << 20 };
 
 /// A sender that records its highest limit.
 #[derive(Default)]
@@ -69,7 +73,7 @@ proptest! {
     ) {
         let credits = Arc::<Credits>::default();
         let pool = WindowPool::new(CONNECTION_WINDOW);
-        let new = |stream| Receiver::new(&credits, (stream, 0), pool.window(None), WINDOW);
+        let new = |stream| Receiver::new(&credits, (stream, 0), pool.window(None), WINDOWS, std::time::Duration::ZERO);
         let mut streams: Vec<_> = (0..100).map(new).collect();
         for (index, bytes) in reads {
             let stream = &mut streams[index];
@@ -79,4 +83,16 @@ proptest! {
             prop_assert!(outstanding <= CONNECTION_WINDOW * 5 / 8 + streams.len() * FIRST_CREDIT_BYTES);
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_stream_that_is_read_gets_the_window_of_a_long_path() {
+    let pool = WindowPool::new(64 * WINDOW);
+    let round_trip = std::time::Duration::from_millis(100);
+    let mut receiver = Receiver::new(&Arc::default(), (4, 0), pool.window(None), WINDOWS, round_trip);
+    receiver.on_read(FIRST_CREDIT_BYTES);
+    receiver.widen();
+    assert!(receiver.window() <= WINDOW);
+    receiver.on_read(WINDOW / 2);
+    assert_eq!(receiver.window(), 4 * WINDOW);
 }

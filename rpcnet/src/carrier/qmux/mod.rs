@@ -91,7 +91,7 @@ pub(crate) fn start(socket: Socket, peer: RemoteEnd, role: Role, settings: &Conn
     let own = Parameters {
         idle_timeout_ms: settings.idle_timeout.as_millis() as u64,
         connection_window: windows.connection,
-        stream_windows: [windows.stream; 3],
+        stream_windows: [windows.stream, windows.stream, windows.stream_max],
         streams_max,
     };
     let mut mux = Mux::new(is_server, own);
@@ -178,6 +178,10 @@ impl Connection {
 
     pub(super) fn send_buffer_bytes(&self) -> usize {
         STREAM_WINDOW_BYTES as usize
+    }
+
+    pub(super) fn widen_streams(&self) {
+        self.shared.with(Mux::widen_streams);
     }
 
     pub(super) fn close(&self, code: CloseCode) {

@@ -42,6 +42,8 @@ pub(super) struct Mux {
     sent: FlowCredit,
     received: Window,
     unread: usize,
+    /// The size to which the window of a stream grows when it first moves, or 0.
+    grown_window: u64,
     /// The number of pings that were sent, and the number up to the latest one that was answered.
     pub(super) pings: u64,
     pub(super) pongs: u64,
@@ -70,6 +72,11 @@ impl Mux {
         let received = Window::new(own.connection_window, 10);
         let incoming = own.streams_max.map(|max| Window::new(max, 10));
         Self { is_server, own, received, incoming, has_work: true, ..Self::default() }
+    }
+
+    /// Gives all streams that are read the window of unidirectional ones.
+    pub(super) fn widen_streams(&mut self) {
+        self.grown_window = self.own.stream_windows[1 + UNIDIRECTIONAL];
     }
 
     /// Returns whether the connection's task has something to do.

@@ -40,12 +40,13 @@ pub(super) struct Window {
     /// The amount that was released since `limit` was announced, and the amount at which another frame is due.
     released: u64,
     step: u64,
+    size: u64,
 }
 
 impl Window {
     /// Creates a window that is moved in up to `steps` steps.
     pub(super) fn new(size: u64, steps: u64) -> Self {
-        Self { used: 0, limit: size, released: 0, step: (size / steps).max(1) }
+        Self { used: 0, limit: size, released: 0, step: (size / steps).max(1), size }
     }
 
     /// Returns whether the limit permits the amount.
@@ -59,6 +60,13 @@ impl Window {
     pub(super) fn release(&mut self, amount: u64) -> bool {
         self.released += amount;
         self.released >= self.step
+    }
+
+    /// Increases the size to `size` if the window is about to move.
+    fn grow_to(&mut self, size: u64) {
+        if self.released >= self.step && size > self.size {
+            self.released += size - std::mem::replace(&mut self.size, size);
+        }
     }
 
     /// Moves the window if that is due, and returns the limit to announce.
@@ -218,7 +226,8 @@ impl Receiving {
     }
 
     /// Returns the frame that tells the peer to send more or to stop, if one is due.
-    pub(super) fn next_frame(&mut self, id: u64) -> Option<Frame<'static>> {
+    pub(super) fn next_frame(&mut self, id: u64, grown_window: u64) -> Option<Frame<'static>> {
+        self.window.grow_to(grown_window);
         match (self.end, self.is_dropped) {
             (Some(_), _) => None,
             (None, true) => (!std::mem::replace(&mut self.is_stop_sent, true)).then_some(Frame::Stop { id }),

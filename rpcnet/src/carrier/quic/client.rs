@@ -22,9 +22,9 @@ use super::{
     foreign_resets::{ForeignResets, LastSource},
     port_unreachable::port_unreachable_error,
     reachability::unreachable_error,
-    settings::{self, MtuByPath},
+    settings::{self, LimitsByPeer, MtuByPath},
     udp::{Refusals, SocketHandle},
-    workarounds::observe,
+    workarounds::{FirstWindows, observe},
 };
 use crate::{
     ClientConfig, ErrorKind, Executed, RpcError,
@@ -113,6 +113,7 @@ impl Endpoint {
         let may_serve = connection.is_duplex || has_fixed_port(config.settings());
         let streams_max = if may_serve { connection.quic_streams_max() } else { 0 };
         let limits = settings::limits(connection, config.settings().connect_timeout, windows)?;
+        let limits = limits.with_max_open_remote_bidirectional_streams(streams_max).map_err(refused)?;
         let (frame_observer, packet_filter) = observe(windows, None);
         let records_certificates = connection.age_max.is_some() || may_serve;
         let source = LastSource::default();
@@ -126,9 +127,9 @@ impl Endpoint {
         };
         let start = || -> Result<_, Box<dyn std::error::Error>> {
             let builder = s2n_quic::Client::builder()
-                .with_tls(quic_tls::Client::from(tls))?
+                .with_tls(FirstWindows { tls: quic_tls::Client::from(tls), windows })?
                 .with_io(io)?
-                .with_limits(limits.with_max_open_remote_bidirectional_streams(streams_max).map_err(refused)?)?
+                .with_limits(LimitsByPeer::new(limits, connection)?)?
                 .with_mtu(MtuByPath { configured: connection.max_mtu })?
                 .with_event((recorder, frame_observer))?
                 .with_packet_interceptor((source, packet_filter))?

@@ -149,6 +149,7 @@ impl Subscriber for Recorder {
     fn on_recovery_metrics(&mut self, record: &mut Record, meta: &Meta, metrics: &events::RecoveryMetrics<'_>) {
         record.paths.on_attempt(meta.timestamp.duration_since_start());
         record.path.record(metrics.pto_count, metrics.smoothed_rtt, metrics.min_rtt);
+        record.path.record_congestion_window(metrics.congestion_window);
     }
 
     fn on_path_created(&mut self, record: &mut Record, _: &Meta, _: &events::PathCreated<'_>) {

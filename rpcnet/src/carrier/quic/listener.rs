@@ -10,9 +10,9 @@ use super::{
     errors::{no_socket, refused},
     events::Recorder,
     reset,
-    settings::{self, MtuByPath},
+    settings::{self, LimitsByPeer, MtuByPath},
     udp::{ServerRole, SocketHandle, Steering},
-    workarounds::{CertificateAlerts, observe},
+    workarounds::{CertificateAlerts, FirstWindows, observe},
 };
 use crate::{
     RpcError, ServerConfig,
@@ -71,9 +71,9 @@ impl Listener {
         };
         let start = || -> Result<_, Box<dyn std::error::Error>> {
             let builder = s2n_quic::Server::builder()
-                .with_tls(quic_tls::Server::from(tls))?
+                .with_tls(FirstWindows { tls: quic_tls::Server::from(tls), windows })?
                 .with_io(io)?
-                .with_limits(limits)?
+                .with_limits(LimitsByPeer::new(limits, connection)?)?
                 .with_endpoint_limits(admission.clone())?
                 .with_address_token(admission.clone())?
                 .with_mtu(MtuByPath { configured: connection.max_mtu })?

@@ -55,7 +55,7 @@ use client::SocketCloser;
 use errors::connection_error;
 use events::Record;
 use udp::SocketHandle;
-use workarounds::Received;
+use workarounds::{Received, SendBuffer};
 
 /// A QUIC connection whose handshake is complete.
 pub(crate) struct Connection {
@@ -66,7 +66,7 @@ pub(crate) struct Connection {
     pub(super) path: Arc<Path>,
     has_keep_alive: bool,
     streams_max: usize,
-    send_buffer_bytes: u32,
+    send_buffer: SendBuffer,
     /// The endpoint, if the next connection has to use the same port.
     pub(super) local_port: Option<Arc<dyn Any + Send + Sync>>,
     /// `None` on a server, and after the connection was closed.
@@ -78,7 +78,7 @@ pub(crate) struct Connection {
 pub(crate) struct Acceptor {
     bidirectional: Option<BidirectionalStreamAcceptor>,
     unidirectional: Option<ReceiveStreamAcceptor>,
-    send_buffer_bytes: u32,
+    send_buffer: SendBuffer,
 }
 
 impl Connection {
@@ -93,12 +93,15 @@ impl Connection {
         let has_keep_alive = settings.keep_alive_interval.is_some();
         connection.keep_alive(has_keep_alive).map_err(connection_error)?;
         let (bidirectional, unidirectional) = connection.split().1.split();
-        let send_buffer_bytes = settings::send_buffer_bytes(settings);
-        let acceptor =
-            Acceptor { bidirectional: Some(bidirectional), unidirectional: Some(unidirectional), send_buffer_bytes };
         let record =
             handle.query_event_context(|record: &Record| (record.addr, Arc::clone(&record.path), record.streams_max));
         let Ok((Some(peer_addr), path, streams_max)) = record else { return Err(super::errors::closed()) };
+        let send_buffer = settings::send_buffer(settings, peer_addr, &path);
+        let acceptor = Acceptor {
+            bidirectional: Some(bidirectional),
+            unidirectional: Some(unidirectional),
+            send_buffer: send_buffer.another(),
+        };
         let streams_max = streams_max.min(settings.quic_streams_max()) as usize;
         let unread_grown =
             handle.query_event_context(|received: &Received| Arc::clone(&received.grown)).unwrap_or_default();
@@ -110,7 +113,7 @@ impl Connection {
             path,
             has_keep_alive,
             streams_max,
-            send_buffer_bytes,
+            send_buffer,
             local_port,
             closer: Mutex::new(closer),
             unread_grown,
@@ -120,12 +123,12 @@ impl Connection {
 
     pub(super) async fn open(&self) -> Result<Stream, RpcError> {
         let stream = Handle::clone(&self.handle).open_bidirectional_stream().await.map_err(connection_error)?;
-        Ok(split(stream, self.send_buffer_bytes))
+        Ok(split(stream, self.send_buffer.another()))
     }
 
     pub(super) async fn open_send(&self) -> Result<super::SendStream, RpcError> {
         let stream = Handle::clone(&self.handle).open_send_stream().await.map_err(connection_error)?;
-        Ok(super::SendStream::Quic(SendStream::new(stream, self.send_buffer_bytes)))
+        Ok(super::SendStream::Quic(SendStream::new(stream, self.send_buffer.another())))
     }
 
     pub(super) fn streams_max(&self) -> usize {
@@ -149,7 +152,11 @@ impl Connection {
     }
 
     pub(super) fn send_buffer_bytes(&self) -> usize {
-        self.send_buffer_bytes as usize
+        self.send_buffer.bytes_min()
+    }
+
+    pub(super) fn widen_streams(&self) {
+        self.query(|received: &mut Received| received.is_wide = true);
     }
 
     pub(super) fn close(&self, code: CloseCode) {
@@ -197,13 +204,13 @@ impl Connection {
 
 impl Acceptor {
     pub(super) fn split_off(&mut self) -> Self {
-        Self { bidirectional: self.bidirectional.take(), unidirectional: None, ..*self }
+        Self { bidirectional: self.bidirectional.take(), unidirectional: None, send_buffer: self.send_buffer.another() }
     }
 
     pub(super) async fn accept(&mut self) -> Result<Option<Stream>, RpcError> {
         let Some(acceptor) = &mut self.bidirectional else { return Ok(None) };
         let stream = acceptor.accept_bidirectional_stream().await.map_err(connection_error)?;
-        Ok(stream.map(|stream| split(stream, self.send_buffer_bytes)))
+        Ok(stream.map(|stream| split(stream, self.send_buffer.another())))
     }
 
     pub(super) async fn accept_receive(&mut self) -> Result<Option<super::ReceiveStream>, RpcError> {
@@ -213,9 +220,9 @@ impl Acceptor {
     }
 }
 
-fn split(stream: BidirectionalStream, send_buffer_bytes: u32) -> Stream {
+fn split(stream: BidirectionalStream, buffer: SendBuffer) -> Stream {
     let (receive, send) = stream.split();
-    (super::ReceiveStream::Quic(receive.into()), super::SendStream::Quic(SendStream::new(send, send_buffer_bytes)))
+    (super::ReceiveStream::Quic(receive.into()), super::SendStream::Quic(SendStream::new(send, buffer)))
 }
 
 /// Compares IP addresses and ports, but not the flow label and other fields that the system may add to IPv6 addresses.

@@ -1,13 +1,19 @@
 //! Converts the settings of a connection to limits and packet sizes of QUIC.
 
-use std::{net::SocketAddr, time::Duration};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use s2n_quic::provider::{limits::Limits, mtu};
+use s2n_quic::provider::{
+    limits::{ConnectionInfo, Limiter, Limits},
+    mtu,
+};
 
-use super::errors::refused;
+use super::{errors::refused, workarounds::SendBuffer};
 use crate::{
     RpcError,
-    carrier::windows::{RESPONSE_STREAMS_MAX, STREAM_WINDOW_BYTES, Windows},
+    carrier::{
+        Path,
+        windows::{RESPONSE_STREAMS_MAX, STREAM_WINDOW_BYTES, Windows},
+    },
     config::ConnectionSettings,
 };
 
@@ -19,14 +25,45 @@ pub(super) struct MtuByPath {
 
 impl mtu::Endpoint for MtuByPath {
     fn on_path(&mut self, path: &mtu::PathInfo<'_>, endpoint: mtu::Config) -> Option<mtu::Config> {
-        let remote = SocketAddr::from(path.remote_address.clone()).ip().to_canonical();
-        if self.configured.is_some() || remote.is_loopback() {
+        if self.configured.is_some() || is_local(path.remote_address.clone().into()) {
             return None;
         }
         // Few paths outside of loopback support a larger MTU, and probing for one costs about two dozen packets.
         let max_mtu = MTU_MAX_NETWORK.min(endpoint.max_mtu().into());
         mtu::Config::builder().with_max_mtu(max_mtu).ok()?.build().ok()
     }
+}
+
+/// Gives the streams of connections to other hosts a send buffer that can fill a long path.
+pub(super) struct LimitsByPeer {
+    local: Limits,
+    remote: Limits,
+}
+
+impl LimitsByPeer {
+    pub(super) fn new(local: Limits, settings: &ConnectionSettings) -> Result<Self, RpcError> {
+        Ok(Self { local, remote: local.with_max_send_buffer_size(remote_buffer_bytes(settings)).map_err(refused)? })
+    }
+}
+
+impl Limiter for LimitsByPeer {
+    fn on_connection(&mut self, info: &ConnectionInfo<'_>) -> Limits {
+        if is_local(info.remote_address.clone().into()) { self.local } else { self.remote }
+    }
+}
+
+/// Returns the send buffer that [`LimitsByPeer`] has chosen for the streams of a connection.
+pub(super) fn send_buffer(settings: &ConnectionSettings, peer: SocketAddr, path: &Arc<Path>) -> SendBuffer {
+    let bytes_min = send_buffer_bytes(settings);
+    SendBuffer::new(bytes_min, if is_local(peer) { bytes_min } else { remote_buffer_bytes(settings) }, path)
+}
+
+fn remote_buffer_bytes(settings: &ConnectionSettings) -> u32 {
+    u32::try_from(Windows::of_client(settings).stream_max).unwrap_or(u32::MAX).max(send_buffer_bytes(settings))
+}
+
+pub(super) fn is_local(peer: SocketAddr) -> bool {
+    peer.ip().to_canonical().is_loopback()
 }
 
 pub(super) fn limits(
@@ -49,16 +86,15 @@ pub(super) fn limits(
     limits
         .with_data_window(windows.connection)
         .and_then(|limits| limits.with_max_send_buffer_size(send_buffer_bytes(settings)))
-        .and_then(|limits| limits.with_bidirectional_local_data_window(windows.stream))
-        .and_then(|limits| limits.with_bidirectional_remote_data_window(windows.stream))
-        .and_then(|limits| limits.with_unidirectional_data_window(windows.stream))
+        .and_then(|limits| limits.with_bidirectional_local_data_window(windows.stream_max))
+        .and_then(|limits| limits.with_bidirectional_remote_data_window(windows.stream_max))
+        .and_then(|limits| limits.with_unidirectional_data_window(windows.stream_max))
         .map_err(refused)
 }
 
-/// Returns the size of a stream's send buffer, which holds data until it is acknowledged. It follows this end's window,
-/// because s2n-quic needs it before the peer's is known. Each stream that is not read takes this much memory, so
-/// s2n-quic's default of 4 MiB would be too expensive.
-pub(super) fn send_buffer_bytes(settings: &ConnectionSettings) -> u32 {
+/// Returns the smallest size of a stream's send buffer, which holds data until it is acknowledged. It follows this end's
+/// window, because s2n-quic needs it before the peer's is known.
+fn send_buffer_bytes(settings: &ConnectionSettings) -> u32 {
     settings.stream_window_bytes.unwrap_or_default().max(STREAM_WINDOW_BYTES)
 }
 

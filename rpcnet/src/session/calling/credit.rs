@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::{
     call::{ClientMemory, StreamingCall},
     carrier::{
-        Windows,
+        Path, Windows,
         credit::{Credits, Receiver, WindowPool},
     },
     channel::RequestCredit,
@@ -18,13 +18,14 @@ pub(super) struct Credit {
     server: Hello,
     /// The windows of the streams of responses.
     pool: Arc<WindowPool>,
-    window_max: usize,
+    windows: Windows,
+    path: Arc<Path>,
 }
 
 impl Credit {
-    pub(super) fn new(server: Hello, windows: Windows) -> Self {
+    pub(super) fn new(server: Hello, windows: Windows, path: Arc<Path>) -> Self {
         let pool = WindowPool::new(windows.connection as usize);
-        Self { grants: Arc::default(), server, pool, window_max: windows.stream as usize }
+        Self { grants: Arc::default(), server, pool, windows, path }
     }
 
     pub(super) fn limits_requests(&self) -> bool {
@@ -59,7 +60,7 @@ impl Credit {
             return (None, Flow::None);
         }
         let memory = self.pool.window(share.map(|share| Arc::clone(share).reserve_window()));
-        let mut receiver = Receiver::new(&self.grants, (stream, 0), memory, self.window_max);
+        let mut receiver = Receiver::new(&self.grants, (stream, 0), memory, self.windows, self.path.min_rtt());
         if self.pool.is_plentiful() {
             receiver.open();
         }

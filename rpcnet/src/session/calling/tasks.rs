@@ -141,6 +141,10 @@ impl Connection {
             ConnectionHealth::new(Arc::clone(&permits), Arc::clone(carrier.path()), settings.tolerated_silence);
         let health = health.with_director(hello.has_outlooks());
         health.set_outlooks(outlooks);
+        if hello.obeys_credit() {
+            carrier.widen_streams();
+        }
+        let credit = Credit::new(hello, settings.windows, Arc::clone(carrier.path()));
         let shared = Arc::new(Shared {
             carrier,
             permits,
@@ -150,7 +154,7 @@ impl Connection {
             response_bytes_max: settings.message_bytes_max,
             compression: hello.common_compression(settings.compression),
             waiting: WaitingStreams::new(),
-            credit: Credit::new(hello, settings.windows),
+            credit,
             share,
             ended: Latch::default(),
         });

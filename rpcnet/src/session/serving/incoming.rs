@@ -27,7 +27,8 @@ impl Session {
             // Under a maximum that the user has set, the data counts when it has arrived, and may exceed the maximum.
             false => (self.request_windows.window(None), FIRST_CREDIT_BYTES),
         };
-        let mut credit = Receiver::new(&self.credits, frames.position(), memory, self.host.windows.stream as usize);
+        let round_trip = self.carrier.path().min_rtt();
+        let mut credit = Receiver::new(&self.credits, frames.position(), memory, self.host.windows, round_trip);
         // The data that has arrived with the head may have used up the first credit.
         credit.on_read(0);
         frames.read_ahead = Some(Box::new(ReadAhead::new(credit, buffered_max)));

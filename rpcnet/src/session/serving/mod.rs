@@ -172,6 +172,7 @@ impl Session {
         let _ = self.hello.set(hello);
         if hello.obeys_credit() {
             self.share.set_obeys_credit();
+            self.carrier.widen_streams();
         }
         let origin = &self.gate.origin;
         let _ = origin.response_bytes_max.set(self.response_bytes_max());

@@ -9,28 +9,40 @@ use turmoil::Builder;
 
 #[test]
 fn stream_fills_a_window_above_the_default() {
-    simulate(ROUND_TRIP, async |config| {
-        let config = config.with_stream_window_size(WINDOW_BYTES).build()?;
-        let client = Client::connect((SERVER, PORT), config).await?;
-        let mut stream = client.call_server_streaming("download", "").await?;
-        let measured_from = Instant::now() + SLOW_START;
-        let mut bytes = 0;
-        while Instant::now() < measured_from + MEASURED_ROUND_TRIPS * ROUND_TRIP {
-            let item = stream.next().await.ok_or("the stream has ended")??;
-            if Instant::now() >= measured_from {
-                bytes += item.len() as u32;
-            }
-        }
-        let per_round_trip = bytes / MEASURED_ROUND_TRIPS;
+    simulate(ROUND_TRIP, Some(WINDOW_BYTES), async |config| {
+        let per_round_trip = bytes_per_round_trip(config.with_stream_window_size(WINDOW_BYTES)).await?;
         assert!(per_round_trip > WINDOW_BYTES / 2, "{per_round_trip} bytes per round trip");
         Ok(())
     });
 }
 
 #[test]
+fn default_window_grows_on_a_long_path() {
+    simulate(ROUND_TRIP, None, async |config| {
+        let per_round_trip = bytes_per_round_trip(config).await?;
+        assert!(per_round_trip > 2 << 20, "{per_round_trip} bytes per round trip");
+        Ok(())
+    });
+}
+
+async fn bytes_per_round_trip(config: ClientConfigBuilder) -> turmoil::Result<u32> {
+    let client = Client::connect((SERVER, PORT), config.build()?).await?;
+    let mut stream = client.call_server_streaming("download", "").await?;
+    let measured_from = Instant::now() + SLOW_START;
+    let mut bytes = 0;
+    while Instant::now() < measured_from + MEASURED_ROUND_TRIPS * ROUND_TRIP {
+        let item = stream.next().await.ok_or("the stream has ended")??;
+        if Instant::now() >= measured_from {
+            bytes += item.len() as u32;
+        }
+    }
+    Ok(bytes / MEASURED_ROUND_TRIPS)
+}
+
+#[test]
 fn short_backoff_does_not_delay_the_first_connection() {
     const BACKOFF_MAX: Duration = Duration::from_millis(50);
-    simulate(4 * ROUND_TRIP, async |config| {
+    simulate(4 * ROUND_TRIP, None, async |config| {
         turmoil::partition("client", SERVER);
         let config = config.with_reconnect_backoff(BACKOFF_MAX, BACKOFF_MAX).with_wait_for_ready(true).build()?;
         let connecting = tokio::spawn(Client::connect((SERVER, PORT), config));
@@ -45,7 +57,11 @@ fn short_backoff_does_not_delay_the_first_connection() {
 }
 
 /// Runs `client` beside a server whose method `download` streams without end.
-fn simulate(round_trip: Duration, client: impl AsyncFnOnce(ClientConfigBuilder) -> turmoil::Result + 'static) {
+fn simulate(
+    round_trip: Duration,
+    window_bytes: Option<u32>,
+    client: impl AsyncFnOnce(ClientConfigBuilder) -> turmoil::Result + 'static,
+) {
     let mut sim = Builder::new()
         .min_message_latency(round_trip / 2)
         .max_message_latency(round_trip / 2)
@@ -53,18 +69,20 @@ fn simulate(round_trip: Duration, client: impl AsyncFnOnce(ClientConfigBuilder) 
         .build_seeded(first_seed());
     let identity = Identity::self_signed([SERVER]).expect("an identity");
     let trusting = ClientConfig::trusting(&identity).with_simulated_network();
-    sim.host(SERVER, move || serve(identity.clone()));
+    sim.host(SERVER, move || serve(identity.clone(), window_bytes));
     sim.client("client", async move { client(trusting).await });
     sim.run().expect("a simulation that runs");
 }
 
-async fn serve(identity: Identity) -> turmoil::Result {
+async fn serve(identity: Identity, window_bytes: Option<u32>) -> turmoil::Result {
     let config = ServerConfig::builder()
         .with_simulated_network()
         .with_bind_addr((Ipv4Addr::UNSPECIFIED, PORT))
-        .with_identity(identity)
-        .with_stream_window_size(WINDOW_BYTES)
-        .build()?;
+        .with_identity(identity);
+    let config = match window_bytes {
+        Some(bytes) => config.with_stream_window_size(bytes).build()?,
+        None => config.build()?,
+    };
     let download = |_| async { Ok(rpcnet::stream::repeat(Ok(vec![7; ITEM_BYTES].into()))) };
     Server::builder(config).register_streaming("download", download).start().await?.stopped().await;
     Ok(())

@@ -72,7 +72,8 @@ impl Mux {
     /// Writes the due frames of a stream, with up to `length_max` bytes of data. Returns their number.
     fn take_turn(&mut self, id: u64, length_max: usize, batch: &mut Batch) -> usize {
         let Some(stream) = self.streams.get_mut(&id) else { return 0 };
-        if let Some(frame) = stream.receiving.as_mut().and_then(|receiving| receiving.next_frame(id)) {
+        if let Some(frame) = stream.receiving.as_mut().and_then(|receiving| receiving.next_frame(id, self.grown_window))
+        {
             batch.put(frame);
         }
         let Some(sending) = stream.sending.as_mut().filter(|sending| sending.has_frame()) else { return 0 };

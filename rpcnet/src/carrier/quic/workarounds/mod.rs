@@ -28,6 +28,8 @@
 //! | A buffer is freed only when all of it is acknowledged | `workarounds/sent_buffers.rs` | `behaviour::partly_acknowledged_buffer_is_not_freed` |
 //! | The final size of a reset can exceed the window | `lower_limits` in `workarounds/reassembly.rs`, `ReceiveStream::drop` in `workarounds/stream.rs`, and the delayed resets in `carrier/stream.rs` (`end_request`) and `session/serving/streaming.rs` | `behaviour::final_size_of_a_reset_exceeds_the_window` |
 //! | New streams are permitted only after a tenth of the limit has ended, and at most the limit per round trip | `streams_withheld` and `RESPONSE_STREAMS_MAX` in `../windows.rs` | `MAX_STREAMS_SYNC_FRACTION`, `new`, `on_timeout` in `transport/stream/controller/remote_initiated.rs` |
+//! | Windows are fixed before the handshake, and move after a tenth was read | `workarounds/first_windows.rs`, `lower_limits` in `workarounds/reassembly.rs` | `ReceiveStreamFlowController` in `transport/stream/receive_stream.rs` |
+//! | All streams of a connection have one size of send buffer | `workarounds/send_buffer.rs` | `max_send_buffer_size` in `transport/stream/manager.rs` |
 //! | Up to a tenth of a connection's window is not announced | `CONNECTION_WINDOW_BYTES` in `../windows.rs` | `new` in `transport/stream/incoming_connection_flow_controller.rs` |
 //!
 //! # Costs that a peer controls
@@ -83,9 +85,11 @@
 //! | The provider for turmoil spins when its ring buffer is full | `simulated.rs` | `run_io` in `platform/io/turmoil.rs` |
 
 mod close_formatter;
+mod first_windows;
 mod new_streams;
 mod paths;
 mod reassembly;
+mod send_buffer;
 mod sent_buffers;
 mod stream;
 pub(super) mod system_ports;
@@ -93,7 +97,9 @@ pub(super) mod system_ports;
 mod tests;
 
 pub(super) use close_formatter::CertificateAlerts;
+pub(super) use first_windows::FirstWindows;
 pub(super) use paths::Paths;
 pub(super) use reassembly::{Received, observe};
+pub(super) use send_buffer::SendBuffer;
 pub(crate) use sent_buffers::SentBuffers;
 pub(crate) use stream::{ReceiveStream, SendStream};

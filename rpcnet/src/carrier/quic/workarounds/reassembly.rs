@@ -22,7 +22,7 @@ use std::{
     net::SocketAddr,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering},
     },
 };
 
@@ -72,6 +72,8 @@ struct FilterState {
     refused: AtomicU64,
     /// Whether the packet that is being written has a MAX_STREAM_DATA frame. Other packets need not be decoded.
     has_limit: AtomicBool,
+    /// The number of bytes by which the limits of that packet's bidirectional streams are lowered in addition.
+    narrowing: AtomicU32,
     /// Whether `forbidden` applies to the packet that is being read.
     is_restricted: AtomicBool,
     /// The streams that this packet must not open, and the address of its connection.
@@ -80,8 +82,9 @@ struct FilterState {
 
 /// Returns the observer and the filter for an endpoint. A server has `accounts`.
 pub(in super::super) fn observe(windows: Windows, accounts: Option<Arc<Accounts>>) -> (FrameObserver, PacketFilter) {
-    let (has_limit, is_restricted, forbidden) = Default::default();
-    let state = Arc::new(FilterState { refused: AtomicU64::new(u64::MAX), has_limit, is_restricted, forbidden });
+    let (has_limit, narrowing, is_restricted, forbidden) = Default::default();
+    let state =
+        Arc::new(FilterState { refused: AtomicU64::new(u64::MAX), has_limit, narrowing, is_restricted, forbidden });
     // With small windows, a larger reserve could prevent the peer from sending.
     let reserve = (windows.stream / 2).min(RESET_RESERVE_BYTES) as u32;
     let filter = PacketFilter { state: Arc::clone(&state), accounts: accounts.clone(), reserve };
@@ -129,9 +132,11 @@ impl Subscriber for FrameObserver {
     }
 
     #[inline]
-    fn on_frame_sent(&mut self, _: &mut Received, _: &ConnectionMeta, sent: &events::FrameSent) {
+    fn on_frame_sent(&mut self, received: &mut Received, _: &ConnectionMeta, sent: &events::FrameSent) {
         if let events::Frame::MaxStreamData { .. } = sent.frame {
             self.state.has_limit.store(true, Ordering::Relaxed);
+            let narrowing = if received.is_wide { 0 } else { self.windows.stream_max - self.windows.stream };
+            self.state.narrowing.store(narrowing as u32, Ordering::Relaxed);
         }
     }
 
@@ -199,7 +204,11 @@ impl PacketInterceptor for PacketFilter {
         if self.state.has_limit.load(Ordering::Relaxed) {
             self.state.has_limit.store(false, Ordering::Relaxed);
             // The data of the last STREAM frame may be stored separately. No frame follows it.
-            lower_limits(payload.inner_mut().0.as_mut_slice(), self.reserve);
+            lower_limits(
+                payload.inner_mut().0.as_mut_slice(),
+                self.reserve,
+                self.state.narrowing.load(Ordering::Relaxed),
+            );
         }
     }
 }
@@ -220,20 +229,32 @@ impl PacketFilter {
     }
 }
 
-/// Reduces the limits in all MAX_STREAM_DATA frames of a packet by `reserve` bytes.
+/// Reduces the limits in all MAX_STREAM_DATA frames of a packet by `reserve` bytes, and those of bidirectional streams
+/// also by `narrowing`.
 #[cold]
-fn lower_limits(frames: &mut [u8], reserve: u32) {
+fn lower_limits(frames: &mut [u8], reserve: u32, narrowing: u32) {
     let mut end = 0;
     while let Ok((frame, rest)) = DecoderBufferMut::new(&mut frames[end..]).decode::<FrameMut<'_>>() {
-        let is_limit = matches!(frame, FrameMut::MaxStreamData(_));
+        let reserve = match frame {
+            FrameMut::MaxStreamData(frame) if is_bidirectional(frame.stream_id.as_u64()) => Some(reserve + narrowing),
+            FrameMut::MaxStreamData(_) => Some(reserve),
+            _ => None,
+        };
         let rest = rest.len();
         end = frames.len() - rest;
         // The frame ends with the limit. It takes at least four bytes, because windows have at least 16 KiB. If it
         // takes eight, its lower half may be smaller than the reserve, which is rare.
-        if is_limit && let Some(limit) = frames[..end].last_chunk_mut::<4>() {
+        if let Some(reserve) = reserve
+            && let Some(limit) = frames[..end].last_chunk_mut::<4>()
+        {
             *limit = u32::from_be_bytes(*limit).saturating_sub(reserve).to_be_bytes();
         }
     }
+}
+
+/// See RFC 9000, section 2.1.
+fn is_bidirectional(stream: u64) -> bool {
+    stream & 2 == 0
 }
 
 /// The read offset of a stream. After this value is dropped, the stream counts as not being read.
@@ -295,6 +316,8 @@ pub(crate) struct Received {
     small_packets_sent: usize,
     /// The number of packets received since then.
     packets_received: usize,
+    /// Whether bidirectional streams get the whole window that QUIC enforces.
+    pub(crate) is_wide: bool,
     is_refused: bool,
 }
 
@@ -338,7 +361,7 @@ impl Received {
 
     /// Starts counting the unread bytes of a stream. `read` contains its read offset.
     fn begin_reading(&mut self, id: u64, read: Arc<AtomicU64>) {
-        let window = self.windows.stream;
+        let window = self.windows.stream_max;
         let stream = self.stream(id);
         stream.read = Some(read);
         let unread = stream.end.min(window);
@@ -356,7 +379,7 @@ impl Received {
     }
 
     fn add_stream_frame(&mut self, id: u64, offset: u64, len: u64) {
-        let window = self.windows.stream;
+        let window = self.windows.stream_max;
         let stream = self.stream(id);
         let is_in_order = offset == stream.end;
         stream.end = stream.end.max(offset + len);
@@ -423,7 +446,7 @@ impl Received {
         // The numbers of bytes are limited to the window sizes. If a frame exceeds a window, QUIC ignores its data and
         // closes the connection.
         let stream_bytes = |(id, stream): (&u64, &ReceivedStream)| {
-            stream.unread(*id, &self.next_ids).unwrap_or(0).min(self.windows.stream)
+            stream.unread(*id, &self.next_ids).unwrap_or(0).min(self.windows.stream_max)
         };
         let bytes = self.streams.iter().map(stream_bytes).sum::<u64>().min(self.windows.connection);
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
@@ -547,7 +570,7 @@ const FEW_BYTES: usize = 64 * 1024;
 mod tests {
     use super::*;
 
-    const WINDOWS: Windows = Windows { connection: 17 << 20, stream: 1 << 20 };
+    const WINDOWS: Windows = Windows { connection: 17 << 20, stream: 1 << 20, stream_max: 1 << 20 };
 
     /// Returns the records of a connection that has accepted all its streams.
     fn received() -> Received {
@@ -687,7 +710,7 @@ mod tests {
     fn announces_lower_limits_for_streams() {
         // PING, MAX_STREAM_DATA with a limit of 1 MiB, MAX_DATA, and a STREAM frame whose data is stored separately.
         let mut frames = *b"\x01\x11\x04\x80\x10\x00\x00\x10\x80\x10\x00\x00\x0a\x04\x05";
-        lower_limits(&mut frames, 0x1000);
+        lower_limits(&mut frames, 0x1000, 0);
         assert_eq!(frames, *b"\x01\x11\x04\x80\x0f\xf0\x00\x10\x80\x10\x00\x00\x0a\x04\x05");
     }
 
@@ -750,5 +773,12 @@ mod tests {
         assert!(!received.is_refused);
         received.add_rare_frame();
         assert!(received.is_refused);
+    }
+
+    #[test]
+    fn narrows_only_bidirectional_streams() {
+        let mut frames = [0x11, 4, 0x80, 0x50, 0, 1, 0x11, 3, 0x80, 0x50, 0, 1];
+        lower_limits(&mut frames, 1, 3 << 20);
+        assert_eq!(frames, [0x11, 4, 0x80, 0x20, 0, 0, 0x11, 3, 0x80, 0x50, 0, 0]);
     }
 }

@@ -15,6 +15,7 @@
 //! when the connection ends. Each leaked stream requires a packet loss.
 
 use std::{
+    future::poll_fn,
     io,
     pin::Pin,
     task::{Context, Poll, Waker, ready},
@@ -24,7 +25,7 @@ use bytes::{Buf, Bytes};
 use futures::io::AsyncRead;
 use s2n_quic::{application, stream};
 
-use super::reassembly::ReadOffset;
+use super::{SendBuffer, reassembly::ReadOffset};
 use crate::{RpcError, carrier::quic::errors::stream_error};
 
 /// The receiving half of a stream. Dropping it asks the peer to stop sending.
@@ -97,14 +98,13 @@ impl From<stream::ReceiveStream> for ReceiveStream {
 /// does not treat the data as complete.
 pub(crate) struct SendStream {
     stream: stream::SendStream,
-    buffer_bytes: u32,
+    buffer: SendBuffer,
     finished: bool,
 }
 
 impl SendStream {
-    /// Wraps a stream whose send buffer has `buffer_bytes`.
-    pub(crate) fn new(stream: stream::SendStream, buffer_bytes: u32) -> Self {
-        Self { stream, buffer_bytes, finished: false }
+    pub(crate) fn new(stream: stream::SendStream, buffer: SendBuffer) -> Self {
+        Self { stream, buffer, finished: false }
     }
 
     pub(crate) fn id(&self) -> u64 {
@@ -116,19 +116,16 @@ impl SendStream {
         // s2n-quic accepts a chunk of any length while its send buffer is not full, so large chunks are split.
         while chunk.len() > PART_BYTES_MAX {
             let mut part = chunk.slice(..PART_BYTES_MAX);
+            ready!(self.buffer.poll_add(&mut self.stream, PART_BYTES_MAX, cx));
             ready!(self.stream.poll_send(&mut part, cx)).map_err(stream_error)?;
             chunk.advance(PART_BYTES_MAX);
         }
+        ready!(self.buffer.poll_add(&mut self.stream, chunk.len(), cx));
         self.stream.poll_send(chunk, cx).map_err(stream_error)
     }
 
     pub(crate) fn unacknowledged(&mut self) -> usize {
-        // No task waits for the result, so no waker is needed.
-        match self.stream.poll_send_ready(&mut Context::from_waker(Waker::noop())) {
-            Poll::Ready(Ok(available)) => (self.buffer_bytes as usize).saturating_sub(available),
-            Poll::Ready(Err(_)) => 0,
-            Poll::Pending => self.buffer_bytes as usize,
-        }
+        self.buffer.unacknowledged(&mut self.stream)
     }
 
     /// Returns `Ready` when the peer has acknowledged everything, or the stream has failed. Must not be called after
@@ -138,6 +135,8 @@ impl SendStream {
     }
 
     pub(crate) async fn send_vectored(&mut self, chunks: &mut [Bytes]) -> Result<(), RpcError> {
+        let bytes = chunks.iter().map(Bytes::len).sum();
+        poll_fn(|cx| self.buffer.poll_add(&mut self.stream, bytes, cx)).await;
         self.stream.send_vectored(chunks).await.map_err(stream_error)
     }
 
