@@ -6,13 +6,13 @@ use super::limits::{self, in_range, optional_in_range};
 use crate::ConfigError;
 use crate::proto::{Compression, LANES_MAX, RESERVED_STREAMS};
 
-/// The congestion control algorithm of a connection.
+/// The congestion control algorithm of a connection. Unless one is set, each path gets the one that suits it.
 ///
 /// NewReno is not available: the QUIC library (s2n-quic) does not implement it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum CongestionController {
-    /// CUBIC (RFC 9438), the default. It reduces the rate after packet loss, like TCP on most systems.
+    /// CUBIC (RFC 9438). It reduces the rate after packet loss, like TCP on most systems.
     #[default]
     Cubic,
     /// BBR version 2. It adapts the rate to the measured bandwidth, which is faster if the round-trip time is long and
@@ -53,7 +53,7 @@ pub(crate) enum Timeout {
     Silence(Duration),
 }
 
-/// Validated connection settings. For the MTU and the windows, `None` selects the default. Other optional settings are
+/// Validated connection settings. For the MTU, the windows and the controller, `None` selects the default. Other optional settings are
 /// disabled if they are `None`.
 #[derive(Debug, Clone)]
 pub(crate) struct ConnectionSettings {
@@ -66,7 +66,7 @@ pub(crate) struct ConnectionSettings {
     pub(crate) max_mtu: Option<u16>,
     /// The maximum time to wait for a reply without sleeping. Zero disables busy polling.
     pub(crate) busy_polling: Duration,
-    pub(crate) congestion_controller: CongestionController,
+    pub(crate) congestion_controller: Option<CongestionController>,
     pub(crate) connection_window_bytes: Option<u32>,
     pub(crate) stream_window_bytes: Option<u32>,
     /// The maximum number of concurrent streaming calls.
@@ -95,7 +95,7 @@ impl Default for ConnectionSettings {
             has_default_keep_alive: true,
             max_mtu: None,
             busy_polling: Duration::ZERO,
-            congestion_controller: CongestionController::default(),
+            congestion_controller: None,
             connection_window_bytes: None,
             stream_window_bytes: None,
             streams_max: STREAMS_DEFAULT,
@@ -301,9 +301,10 @@ macro_rules! transport_setters {
             #[doc(alias = "busy_poll")]
             pub fn with_busy_polling(duration: Duration) => connection.settings.busy_polling = duration;
 
-            /// Sets the congestion control algorithm for sending (default: CUBIC). The peer may use a different one.
+            /// Sets the congestion control algorithm for sending (default: CUBIC if the round trip is below 2 ms or the
+            /// network is simulated, and otherwise BBR). The peer may use a different one.
             pub fn with_congestion_controller(controller: crate::CongestionController)
-                => connection.settings.congestion_controller = controller;
+                => connection.settings.congestion_controller = Some(controller);
 
             /// Sets the TLS 1.3 cipher suites, in order of preference (default: AES-128-GCM, AES-256-GCM,
             /// ChaCha20-Poly1305).

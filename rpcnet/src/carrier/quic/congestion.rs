@@ -1,5 +1,8 @@
 //! Congestion control: BBR, or a variant of Cubic that keeps its throughput while processes wait for a CPU core.
 //!
+//! By default, a path starts with BBR, which keeps its rate if packets are lost or late. BBR always paces and takes more
+//! CPU time, so a path changes to Cubic once it turns out to be short.
+//!
 //! s2n-quic paces packets if the smoothed round-trip time exceeds 2 ms: it sends ten packets, and waits for a timer
 //! before it sends the next ten. On a busy machine, even loopback can exceed 2 ms, because a round trip includes the
 //! time for which the two processes wait for a core. Each timer then waits for a core as well, and the throughput
@@ -14,8 +17,6 @@
 //!
 //! Both algorithms are one type, because s2n-quic is compiled once for each type of controller.
 
-use std::net::SocketAddr;
-
 use s2n_quic::provider::congestion_controller::{Bbr, Cubic, Endpoint};
 use s2n_quic_core::{
     random,
@@ -28,6 +29,7 @@ use s2n_quic_core::{
 };
 use tokio::time::Instant;
 
+use super::settings::is_local;
 use crate::{
     CongestionController as Choice,
     carrier::{path::LOCAL_RTT_MAX, probing::GRACE},
@@ -36,14 +38,15 @@ use crate::{
 /// Creates the congestion controller of each path.
 #[derive(Debug)]
 pub(super) struct Controllers {
-    choice: Choice,
+    /// `None` chooses by the path.
+    choice: Option<Choice>,
     loopback_window_max: u32,
 }
 
 impl Controllers {
     /// Creates the controllers for an endpoint whose socket has a receive buffer of `receive_buffer_bytes`, as the
     /// system reports it.
-    pub(super) fn new(choice: Choice, receive_buffer_bytes: usize) -> Self {
+    pub(super) fn new(choice: Option<Choice>, receive_buffer_bytes: usize) -> Self {
         // A quarter of the buffer is reserved for the system's metadata about each packet and for acknowledgements.
         Self { choice, loopback_window_max: u32::try_from(receive_buffer_bytes / 4 * 3).unwrap_or(u32::MAX) }
     }
@@ -53,14 +56,15 @@ impl Endpoint for Controllers {
     type CongestionController = Controller;
 
     fn new_congestion_controller(&mut self, path: PathInfo<'_>) -> Controller {
-        let is_loopback = SocketAddr::from(path.remote_address.clone()).ip().to_canonical().is_loopback();
-        let is_local = is_loopback && self.choice == Choice::Cubic;
+        let is_loopback = is_local(path.remote_address.clone().into());
+        let choice = self.choice.unwrap_or(if is_loopback { Choice::Cubic } else { Choice::Bbr });
         Controller {
             max_datagram_size: path.max_datagram_size,
-            window_max: if is_local { self.loopback_window_max } else { u32::MAX },
+            window_max: if is_loopback && choice == Choice::Cubic { self.loopback_window_max } else { u32::MAX },
             is_paced: true,
             probed_at: None,
-            algorithm: match self.choice {
+            follows_path: self.choice.is_none(),
+            algorithm: match choice {
                 Choice::Cubic => Algorithm::Cubic(Cubic::default().new_congestion_controller(path)),
                 Choice::Bbr => Algorithm::Bbr(Box::new(Bbr::default().new_congestion_controller(path))),
             },
@@ -72,6 +76,8 @@ impl Endpoint for Controllers {
 #[derive(Clone, Debug)]
 pub(super) struct Controller {
     algorithm: Algorithm,
+    /// Whether Cubic replaces BBR if the path turns out to be short.
+    follows_path: bool,
     max_datagram_size: u16,
     window_max: u32,
     is_paced: bool,
@@ -148,7 +154,18 @@ impl CongestionController for Controller {
 
     #[inline]
     fn on_rtt_update<P: Publisher>(&mut self, sent: Timestamp, now: Timestamp, rtt: &RttEstimator, events: &mut P) {
-        self.is_paced &= rtt.min_rtt() >= LOCAL_RTT_MAX || matches!(self.algorithm, Algorithm::Bbr(_));
+        let is_short = rtt.min_rtt() < LOCAL_RTT_MAX;
+        // Cubic can measure a round trip only after it has seen a packet.
+        if let Algorithm::Bbr(bbr) = &self.algorithm
+            && self.follows_path
+            && is_short
+            && bbr.bytes_in_flight() > 0
+        {
+            let mut cubic = CubicCongestionController::new(self.max_datagram_size, Default::default());
+            cubic.on_packet_sent(now, bbr.bytes_in_flight() as usize, None, rtt, events);
+            self.algorithm = Algorithm::Cubic(cubic);
+        }
+        self.is_paced &= !is_short || matches!(self.algorithm, Algorithm::Bbr(_));
         forward!(&mut self.algorithm, on_rtt_update(sent, now, rtt, events));
     }
 

@@ -51,20 +51,21 @@ impl Socket {
 
     /// Prepares the socket for an endpoint. Also returns the endpoint's congestion control.
     pub(super) fn open(self, settings: &ConnectionSettings) -> io::Result<(Io, SocketHandle, Controllers)> {
-        let controllers = |buffer_bytes| Controllers::new(settings.congestion_controller, buffer_bytes);
+        let choice = settings.congestion_controller;
         match self {
             Self::System(socket, role) => {
                 let buffer_bytes = sockets::enlarge_receive_buffer(&socket, RECEIVE_BUFFER_BYTES)?;
                 sockets::enlarge_send_buffer(&socket)?;
                 let (provider, handle) = udp::Provider::new(socket, role, settings)?;
-                Ok((Io::System(provider), handle, controllers(buffer_bytes)))
+                Ok((Io::System(provider), handle, Controllers::new(choice, buffer_bytes)))
             }
             #[cfg(feature = "simulation")]
             Self::Simulated(socket) => {
                 let max_mtu = settings.max_mtu.unwrap_or(super::settings::MTU_MAX_NETWORK);
                 let handle = SocketHandle::default();
-                // The receive buffer of a simulated socket never overflows.
-                Ok((Io::Simulated { socket, max_mtu, handle: handle.clone() }, handle, controllers(usize::MAX)))
+                // The receive buffer of a simulated socket never overflows, and its timers are too coarse for BBR.
+                let controllers = Controllers::new(choice.or(Some(crate::CongestionController::Cubic)), usize::MAX);
+                Ok((Io::Simulated { socket, max_mtu, handle: handle.clone() }, handle, controllers))
             }
         }
     }

@@ -1,4 +1,4 @@
-use std::time::Duration;
+use std::{net::SocketAddr, time::Duration};
 
 use num_rational::Ratio;
 use s2n_quic_core::{
@@ -30,7 +30,7 @@ const LONG: Duration = Duration::from_millis(50);
 
 fn controller(peer: &str) -> Controller {
     let peer = SocketAddress::from(peer.parse::<SocketAddr>().expect("an address"));
-    Controllers::new(Choice::Cubic, RECEIVE_BUFFER_BYTES)
+    Controllers::new(Some(Choice::Cubic), RECEIVE_BUFFER_BYTES)
         .new_congestion_controller(PathInfo::new(&mtu::Config::default(), &peer))
 }
 
@@ -61,6 +61,29 @@ fn long_paths_are_paced() {
     assert!(is_paced(NETWORK, &[LONG; 20]));
 }
 
+#[test]
+fn default_depends_on_the_path_and_a_choice_does_not() {
+    let uses_bbr = |choice, peer: &str, round_trips: &[Duration]| {
+        let peer = SocketAddress::from(peer.parse::<SocketAddr>().expect("an address"));
+        let mut controller = Controllers::new(choice, RECEIVE_BUFFER_BYTES)
+            .new_congestion_controller(PathInfo::new(&mtu::Config::default(), &peer));
+        let mut rtt = RttEstimator::new(LONG);
+        let now = NoopClock.get_time();
+        for &round_trip in round_trips {
+            controller.on_packet_sent(now, 1200, Some(false), &rtt, &mut Silent);
+            rtt.update_rtt(Duration::ZERO, round_trip, now, true, PacketNumberSpace::ApplicationData);
+            controller.on_rtt_update(now, now, &rtt, &mut Silent);
+        }
+        assert_eq!(controller.bytes_in_flight() as usize, 1200 * round_trips.len());
+        matches!(controller.algorithm, Algorithm::Bbr(_))
+    };
+    assert!(uses_bbr(None, NETWORK, &[LONG, LONG]));
+    assert!(!uses_bbr(None, NETWORK, &[LONG, SHORT, LONG]));
+    assert!(!uses_bbr(None, LOOPBACK, &[LONG]));
+    assert!(uses_bbr(Some(Choice::Bbr), NETWORK, &[SHORT]));
+    assert!(!uses_bbr(Some(Choice::Cubic), NETWORK, &[LONG]));
+}
+
 /// Increases the MTU, which also increases the congestion window. Returns how many bytes can then be sent without an
 /// acknowledgement.
 fn sent_at_once(peer: &str, receive_buffer_bytes: usize) -> usize {
@@ -69,7 +92,7 @@ fn sent_at_once(peer: &str, receive_buffer_bytes: usize) -> usize {
     let config = mtu::Config::default();
     let mut path = PathInfo::new(&config, &peer);
     path.max_datagram_size = 100;
-    let mut controller = Controllers::new(Choice::Cubic, receive_buffer_bytes).new_congestion_controller(path);
+    let mut controller = Controllers::new(Some(Choice::Cubic), receive_buffer_bytes).new_congestion_controller(path);
     controller.on_mtu_update(PACKET_BYTES, &mut Silent);
     let rtt = RttEstimator::new(SHORT);
     let now = NoopClock.get_time();
