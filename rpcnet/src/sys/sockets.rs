@@ -39,6 +39,14 @@ pub(crate) fn listen(addr: SocketAddr) -> io::Result<Socket> {
     Ok(socket)
 }
 
+/// Returns whether the IP address of `local` does not belong to this machine.
+#[cfg(tcp)]
+pub(crate) fn is_gone(mut local: SocketAddr) -> bool {
+    local.set_port(0);
+    let bound = open(local, Type::DGRAM).and_then(|socket| socket.bind(&local.into()));
+    bound.is_err_and(|error| error.kind() == io::ErrorKind::AddrNotAvailable)
+}
+
 /// Returns the address that a socket is bound to, if it is an IP address.
 #[cfg(feature = "tcp")]
 pub(crate) fn ip_addr(socket: &Socket) -> Option<SocketAddr> {

@@ -3,9 +3,9 @@
 use std::{io, net::SocketAddr, sync::Arc};
 
 use socket2::Type;
-use tokio::net::{TcpSocket, TcpStream};
+use tokio::net::TcpSocket;
 
-use super::{buffered, prepare, tls};
+use super::{Socket, buffered, prepare, tls};
 use crate::{
     Carrier, ClientConfig, ErrorKind, Executed, RpcError,
     carrier::{
@@ -27,7 +27,7 @@ pub(in crate::carrier) async fn connect(
     let peer = &mut RemoteEnd::new(route.carrier(), addr);
     let socket = match route {
         TargetRoute::Any | TargetRoute::Tcp => {
-            let socket = prepare(open(addr, config).await?);
+            let socket = open(addr, config, peer).await?;
             tls::connect(socket, PROTOCOL, Versions::Tls13, server_name, config, peer).await?
         }
         #[cfg(feature = "websocket")]
@@ -47,7 +47,8 @@ pub(in crate::carrier) async fn connect(
     Ok(connected)
 }
 
-pub(super) async fn open(to: SocketAddr, config: &ClientConfig) -> Result<TcpStream, RpcError> {
+/// Opens a TCP connection, and records its source address in `peer`.
+pub(super) async fn open(to: SocketAddr, config: &ClientConfig, peer: &mut RemoteEnd) -> Result<Socket, RpcError> {
     let opened = async {
         let socket = sockets::open(config.settings().transport.bind_addr.unwrap_or(to), Type::STREAM)?;
         let mut to = to;
@@ -61,7 +62,9 @@ pub(super) async fn open(to: SocketAddr, config: &ClientConfig) -> Result<TcpStr
         }
         TcpSocket::from_std_stream(socket.into()).connect(to).await
     };
-    opened.await.map_err(|error| not_opened(Carrier::Tcp, error))
+    let stream = opened.await.map_err(|error| not_opened(Carrier::Tcp, error))?;
+    peer.source = stream.local_addr().ok();
+    Ok(prepare(stream))
 }
 
 fn not_opened(carrier: Carrier, error: io::Error) -> RpcError {

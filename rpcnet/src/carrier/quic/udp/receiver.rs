@@ -193,11 +193,10 @@ impl Buffers {
             }
             let mut remote = meta.addr;
             let mut local = local_addr;
+            // A client leaves its source address to the system, so that its connections follow it to a new one.
             if is_server {
                 system_ports::hide(&mut remote, &mut local);
-            }
-            if let Some(ip) = meta.dst_ip {
-                local.set_ip(ip);
+                local.set_ip(meta.dst_ip.unwrap_or(local.ip()));
             }
             let header = header(remote, local, Ecn::new(meta.ecn.map_or(0, |codepoint| codepoint as u8)));
             // All packets have the same size, except for the last one. The minimum of 1 is for empty packets, since

@@ -187,7 +187,8 @@ async fn replies_from_the_address_that_the_client_used() {
         let socket = open(all);
         let asked = SocketAddr::new(asked.parse().expect("an address"), socket.local_addr().port());
         let client = open(if asked.is_ipv4() { "127.0.0.1:0" } else { "[::]:0" });
-        let mut receiver = Receiver::new(Arc::clone(&socket));
+        let steering = super::Steering::group(1).next().expect("one endpoint");
+        let mut receiver = Receiver::of_server(Arc::clone(&socket), steering);
         let nowhere = SocketAddr::from(([0, 0, 0, 0], 0));
         send(&client, nowhere, asked, 1, &[1]).expect("sent");
         let packet = next_batch(&mut receiver).await.remove(0);
@@ -196,6 +197,15 @@ async fn replies_from_the_address_that_the_client_used() {
         let answer = next_batch(&mut Receiver::new(client)).await.remove(0);
         assert_eq!((answer.from, answer.payload), (asked, vec![2]));
     }
+}
+
+#[tokio::test]
+async fn client_does_not_keep_the_address_at_which_it_was_reached() {
+    let (client, server) = (open("0.0.0.0:0"), open("127.0.0.1:0"));
+    let to = SocketAddr::from(([127, 0, 0, 1], client.local_addr().port()));
+    send(&server, server.local_addr(), to, 1, &[1]).expect("sent");
+    let packet = next_batch(&mut Receiver::new(client)).await.remove(0);
+    assert!(packet.to.ip().is_unspecified());
 }
 
 /// Returns an address where nothing listens. The returned socket uses the same port on another address, so that no test
