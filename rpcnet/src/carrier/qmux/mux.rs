@@ -71,7 +71,12 @@ impl Mux {
         // A session expects up to a tenth of these limits to be withheld, as by QUIC.
         let received = Window::new(own.connection_window, 10);
         let incoming = own.streams_max.map(|max| Window::new(max, 10));
-        Self { is_server, own, received, incoming, has_work: true, ..Self::default() }
+        let mut mux = Self { is_server, own, received, incoming, has_work: true, ..Self::default() };
+        if !is_server {
+            mux.opened[BIDIRECTIONAL].raise(1);
+            mux.sent.raise(EARLY_BYTES);
+        }
+        mux
     }
 
     /// Gives all streams that are read the window of unidirectional ones.
@@ -109,10 +114,12 @@ impl Mux {
         if let Err(error) = self.check_open() {
             return Some(Err(error));
         }
-        let peer = self.peer.filter(|_| self.opened[kind].left() > 0)?;
+        if self.opened[kind].left() == 0 {
+            return None;
+        }
         let id = stream_id(self.opened[kind].used, kind, self.is_server);
         self.opened[kind].used += 1;
-        let sending = Some(Sending::new(peer.stream_windows[1 + kind]));
+        let sending = Some(Sending::new(self.peer.map_or(EARLY_BYTES, |peer| peer.stream_windows[1 + kind])));
         let receiving = (kind == BIDIRECTIONAL).then(|| Receiving::new(self.own.stream_windows[0]));
         self.streams.insert(id, Stream { sending, receiving, ..Stream::default() });
         Some(Ok(id))
@@ -299,6 +306,10 @@ pub(super) fn register(slot: &mut Option<Waker>, cx: &Context<'_>) {
         *slot = Some(cx.waker().clone());
     }
 }
+
+/// The data that a client may send on its first stream before it knows the server's windows. The hello fits, which
+/// saves a round trip.
+const EARLY_BYTES: u64 = 1024;
 
 /// The number of unsent bytes at which the sender of a stream waits. It is more than a batch.
 const QUEUED_BYTES_MAX: usize = 256 * 1024;

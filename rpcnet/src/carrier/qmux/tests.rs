@@ -300,6 +300,7 @@ async fn data_that_was_not_written_before_closing_never_leaves() {
     let (near, mut far) = duplex(1000);
     let (client, _) = end(near, Role::Client, None);
     far.write_all(&encode(&[Frame::Parameters(SMALL)])).await.expect("open");
+    assert!(far.read(&mut [0; 1000]).await.expect("the parameters") > 0);
     let (_receive, mut send) = client.open().await.expect("a stream");
     let sent = client.path().sent();
     send.send("request".into()).await.expect("open");
@@ -308,6 +309,17 @@ async fn data_that_was_not_written_before_closing_never_leaves() {
     far.read_to_end(&mut received).await.expect("a regular end");
     assert!(received.ends_with(&encode(&[Frame::Close(Close::Application(0))])));
     assert!(client.path().sent() == sent && !received.windows(7).any(|bytes| bytes == b"request"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn first_data_of_a_client_does_not_wait_for_the_servers_parameters() {
+    let (near, mut far) = duplex(1000);
+    let (client, _) = end(near, Role::Client, None);
+    let (_receive, mut send) = client.open().await.expect("a stream");
+    send.send("hello".into()).await.expect("open");
+    let mut received = [0; 1000];
+    let length = far.read(&mut received).await.expect("the first batch");
+    assert!(received[..length].windows(5).any(|bytes| bytes == b"hello"));
 }
 
 #[tokio::test(start_paused = true)]

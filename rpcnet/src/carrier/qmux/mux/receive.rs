@@ -93,6 +93,11 @@ impl Mux {
         for (opened, limit) in self.opened.iter_mut().zip(peer.streams_max) {
             opened.raise(limit);
         }
+        let first = stream_id(0, BIDIRECTIONAL, self.is_server);
+        if let Some(sending) = self.sending(first) {
+            sending.credit.raise(peer.stream_windows[1 + BIDIRECTIONAL]);
+            self.schedule(first);
+        }
         self.peer = Some(peer);
         self.has_changed = true;
     }
