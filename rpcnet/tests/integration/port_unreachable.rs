@@ -1,12 +1,16 @@
-//! Clients detect closed ports through ICMP errors instead of timeouts.
+//! Clients and servers detect closed ports through ICMP errors instead of timeouts.
 
 use std::{
     net::{Ipv6Addr, SocketAddr},
+    sync::Mutex,
     time::Duration,
 };
 
-use rpcnet::{Client, ClientConfig, ClientConfigBuilder, ConnectionState, ErrorKind, Executed, Server};
-use tokio::time::timeout;
+use rpcnet::{ClientConfigBuilder, ConnectionState, ErrorKind, Executed, prelude::*, stream};
+use tokio::{
+    sync::mpsc,
+    time::{sleep, timeout},
+};
 
 use crate::common::{self, Event, ProbeClient, development, proxy::Proxy, raw_client_over, rpc, serve};
 
@@ -46,6 +50,39 @@ async fn call_in_flight_fails_soon_after_the_servers_socket_closes() {
     let error = rpc(timeout(SOON, call).await.expect("noticed soon").expect("no panic"));
     assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::Maybe));
     assert!(error.to_string().contains("port unreachable"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(linux), ignore = "only Linux reports a closed port to an established connection")]
+async fn server_drops_a_stream_soon_after_the_clients_socket_closes() {
+    let (running, mut dropped) = mpsc::channel(1);
+    let config = development().with_idle_timeout(Duration::from_secs(3600)).build().expect("valid");
+    let ticks = TicksServer::new(Clock(Mutex::new(Some(running))));
+    let server = Server::builder(config).service(ticks).start().await.expect("a free port");
+    let proxy = Proxy::to(server.local_addr());
+    let client = TicksClient::new(raw_client_over(&proxy, patient()).await);
+    let mut ticks = client.ticks().await.expect("a stream");
+    ticks.next().await.expect("a tick").expect("no error");
+    drop(proxy);
+    assert_eq!(timeout(SOON, dropped.recv()).await, Ok(None));
+}
+
+#[rpcnet::service]
+trait Ticks {
+    async fn ticks(&self) -> impl Stream<Item = u8>;
+}
+
+/// Gives its sender to the first stream.
+struct Clock(Mutex<Option<mpsc::Sender<()>>>);
+
+impl Ticks for Clock {
+    async fn ticks(&self) -> impl Stream<Item = u8> {
+        let running = self.0.lock().expect("no panic").take();
+        stream::unfold(running, async |running| {
+            sleep(Duration::from_millis(100)).await;
+            Some((0, running))
+        })
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

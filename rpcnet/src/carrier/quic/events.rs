@@ -46,6 +46,9 @@ pub(super) struct Record {
     pub(super) streams_max: u64,
     pub(super) path: Arc<Path>,
     pub(super) paths: Paths,
+    /// When the data of a stream has last passed, and how long ago that was when the peer's last packet arrived.
+    traffic_at: Duration,
+    pub(super) quiet: Duration,
     /// The [`HandshakeAdmission`] slot of a server's connection, until the handshake completes.
     pub(super) slot: Option<Arc<()>>,
     handshake: Handshake,
@@ -159,6 +162,7 @@ impl Subscriber for Recorder {
     #[inline]
     fn on_packet_received(&mut self, record: &mut Record, meta: &Meta, _: &events::PacketReceived) {
         record.path.record_received();
+        record.quiet = meta.timestamp.duration_since_start().saturating_sub(record.traffic_at);
         record.on_packet(meta, self.makes_calls);
     }
 
@@ -169,12 +173,14 @@ impl Subscriber for Recorder {
     }
 
     #[inline]
-    fn on_tx_stream_progress(&mut self, record: &mut Record, _: &Meta, progress: &events::TxStreamProgress) {
+    fn on_tx_stream_progress(&mut self, record: &mut Record, meta: &Meta, progress: &events::TxStreamProgress) {
+        record.traffic_at = meta.timestamp.duration_since_start();
         record.path.record_stream_bytes(progress.bytes);
     }
 
     #[inline]
-    fn on_rx_stream_progress(&mut self, record: &mut Record, _: &Meta, _: &events::RxStreamProgress) {
+    fn on_rx_stream_progress(&mut self, record: &mut Record, meta: &Meta, _: &events::RxStreamProgress) {
+        record.traffic_at = meta.timestamp.duration_since_start();
         record.path.record_traffic();
     }
 

@@ -52,14 +52,13 @@ impl Listener {
         let (tls, rejection) = tls::server_tls(config, &[ALPN])?;
         let ids = socket.connection_ids();
         let reset_secret = reset::secret(config, socket.local_addr().map_err(no_socket)?);
+        // The reports on a socket that is handed over may belong to the next process.
+        let keeps_socket = matches!(socket, Socket::System(_, Some(ServerRole::Fixed(_))));
         let (io, socket, controllers) = socket.open(connection).map_err(no_socket)?;
         let windows = Windows::of_server(connection);
         let response_streams = response_streams_of_client(connection.is_duplex, connection.quic_streams_max());
         let limits = settings::limits(connection, server.handshake_timeout, windows)?;
         let limits = limits.with_max_open_remote_unidirectional_streams(response_streams).map_err(refused)?;
-        if connection.is_duplex {
-            socket.read_refusals();
-        }
         let (frame_observer, packet_filter) = observe(windows, Some(Arc::clone(&admission.accounts)));
         let admission = admission.for_another_endpoint();
         let recorder = Recorder {
@@ -87,7 +86,11 @@ impl Listener {
             let builder = builder.with_random(super::simulated::random::Randomness)?;
             Ok(builder.start()?)
         };
-        Ok(Self { endpoint: start().map_err(refused)?, config: config.clone(), socket })
+        let endpoint = start().map_err(refused)?;
+        if connection.is_duplex || keeps_socket {
+            socket.read_refusals();
+        }
+        Ok(Self { endpoint, config: config.clone(), socket })
     }
 
     /// Waits for the next connection. Returns `None` if the endpoint has ended. Cancel safe.

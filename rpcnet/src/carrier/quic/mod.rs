@@ -27,7 +27,7 @@ mod tests;
 mod udp;
 mod workarounds;
 
-use std::{any::Any, mem, net::SocketAddr, sync::Arc, time::Duration};
+use std::{any::Any, future::pending, mem, net::SocketAddr, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use s2n_quic::{
@@ -169,6 +169,17 @@ impl Connection {
     pub(super) async fn peer_gone(&self) -> RpcError {
         let refusals = self.socket.refusals(self.peer_addr);
         port_unreachable::peer_gone(&self.path, || drop(self.ping()), || refusals.refused()).await
+    }
+
+    pub(super) async fn client_gone(&self, has_calls: impl Fn() -> bool) {
+        if !self.socket.reads_refusals() {
+            return pending().await;
+        }
+        let refusals = self.socket.refusals(self.peer_addr);
+        // The reports are about the client's first address.
+        let quiet_at_first_address = |record: &mut Record| (!record.paths.has_changed()).then_some(record.quiet);
+        let quiet = || self.query(quiet_at_first_address).filter(|_| has_calls());
+        port_unreachable::client_gone(&self.path, quiet, || refusals.refused()).await;
     }
 
     pub(super) async fn worn_out(&self) {

@@ -3,9 +3,10 @@
 //! After a process is killed or has crashed, its host answers packets with "port unreachable", long before a timeout
 //! would detect the failure.
 
-use std::{convert::Infallible, future::Future, io};
+use std::{convert::Infallible, future::Future, io, time::Duration};
 
-use tokio::time::timeout;
+use futures::FutureExt;
+use tokio::time::{sleep, timeout};
 
 use crate::{ErrorKind, Executed, RpcError, carrier::Path};
 
@@ -27,6 +28,27 @@ where
     }
 }
 
+/// Waits until a client's port is reported unreachable, and the client does not turn up at another address.
+///
+/// A client with calls in flight probes a silent server after the time for which their streams were quiet. `quiet`
+/// returns that time as of the client's last packet, or `None` if a report says nothing about the client.
+pub(super) async fn client_gone<F>(path: &Path, quiet: impl Fn() -> Option<Duration>, refused: impl Fn() -> F)
+where
+    F: Future<Output = ()>,
+{
+    loop {
+        refused().await;
+        let heard = path.heard();
+        let Some(quiet) = quiet() else { continue };
+        Box::pin(sleep(MOVING_TIME + 2 * quiet + PATIENCE * path.probe_timeout())).await;
+        if path.heard() == heard {
+            return;
+        }
+        // The reports of this time are outdated.
+        refused().now_or_never();
+    }
+}
+
 /// Returns the error for an ICMP "port unreachable". `advice` is appended to its message.
 pub(super) fn port_unreachable_error(advice: &str) -> RpcError {
     let message = format!("port unreachable: {advice}");
@@ -44,16 +66,18 @@ async fn forever<F: Future<Output = ()>>(refused: impl Fn() -> F) -> Infallible 
 /// The number of probe timeouts to wait for the response to a ping. It normally arrives within one probe timeout.
 const PATIENCE: u32 = 2;
 
+/// The time that a client may need to reach the server from a new address.
+const MOVING_TIME: Duration = Duration::from_secs(3);
+
 #[cfg(test)]
 mod tests {
     use std::{
         cell::Cell,
         future::{pending, ready},
-        time::Duration,
     };
 
     use futures::future::Either;
-    use tokio::time::{Instant, Sleep, sleep, timeout};
+    use tokio::time::{Instant, Sleep};
 
     use super::*;
 
@@ -80,6 +104,30 @@ mod tests {
         assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::Maybe));
         assert!(error.is_refusal());
         assert_eq!((start.elapsed(), pings.get()), (MS + 2 * Duration::from_millis(40), 1));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn client_is_gone_when_its_next_probe_is_overdue() {
+        for (quiet, seconds) in [(0, 3), (5, 13)] {
+            let start = Instant::now();
+            client_gone(&path(), || Some(Duration::from_secs(quiet)), once_a_millisecond).await;
+            assert_eq!(start.elapsed().as_secs(), seconds);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn client_that_has_moved_is_not_gone() {
+        let path = path();
+        let probes = async {
+            for _ in 0..10 {
+                sleep(MOVING_TIME).await;
+                path.record_received();
+            }
+        };
+        tokio::select! {
+            () = client_gone(&path, || Some(Duration::ZERO), once_a_millisecond) => panic!("the client is gone"),
+            () = probes => {}
+        }
     }
 
     #[tokio::test(start_paused = true)]

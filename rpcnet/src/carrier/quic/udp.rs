@@ -169,6 +169,11 @@ impl SocketHandle {
         self.socket.upgrade().map(|socket| Refusals::about(peer, &socket)).unwrap_or_default()
     }
 
+    /// Returns whether [`SocketHandle::read_refusals`] was called.
+    pub(super) fn reads_refusals(&self) -> bool {
+        self.socket.upgrade().is_some_and(|socket| socket.peers.has_reader())
+    }
+
     /// Starts a task that reads the errors for all peers, until the endpoint ends. A server would otherwise wake the
     /// task of each connection for every error, and read none while it has no connection.
     pub(super) fn read_refusals(&self) {

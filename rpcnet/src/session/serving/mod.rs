@@ -47,7 +47,7 @@ use crate::{
     },
     dispatch::{Arrival, CallRequest, Gate, Host, MessageBytes},
     lifecycle::CountGuard,
-    limits::{CallCharge, MemoryReservation, Refusal, Share},
+    limits::{CallCharge, MemoryReservation, Refusal, Resource, Share},
     proto::{CloseCode, Compression, Hello, RequestHead},
 };
 use drain::Drain;
@@ -132,6 +132,10 @@ impl Session {
                 reason = watch::misbehaviour(self) => {
                     self.share.log(reason, "");
                     CloseCode::Stalled
+                }
+                () = self.carrier.client_gone(|| self.share.usage(Resource::Calls).connection > 0) => {
+                    tracing::debug!(peer = %self.share.link.peer_addr(), "client lost: its port is unreachable");
+                    CloseCode::Done
                 }
                 code = self.drained() => code,
                 code = end => code,

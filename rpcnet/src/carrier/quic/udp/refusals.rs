@@ -5,9 +5,10 @@
 //! firewall blocks it, the system reports an error as well.
 
 use std::{
+    collections::BTreeMap,
     convert::Infallible,
     io,
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
     sync::{
         Arc, Weak,
         atomic::{AtomicBool, Ordering},
@@ -18,15 +19,27 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, SetOnce};
 
 use super::socket::Socket;
-use crate::{carrier::quic::is_same_host, sys::error_queue};
+use crate::sys::error_queue;
 
 /// The peers of a socket. The socket has one error queue for all of them, so each error is passed on to the
 /// peer that it concerns.
 #[derive(Debug, Default)]
 pub(super) struct Peers {
-    all: Mutex<Vec<(SocketAddr, Weak<PeerEntry>)>>,
+    all: Mutex<Entries>,
     /// Whether one task reads the queue for all of them.
     has_reader: AtomicBool,
+}
+
+#[derive(Debug, Default)]
+struct Entries {
+    by_addr: BTreeMap<(IpAddr, u16), Vec<Weak<PeerEntry>>>,
+    /// The number of addresses beyond which those without a connection are removed.
+    cleaned_at: usize,
+}
+
+/// Leaves out the flow label and other fields that the system may add to IPv6 addresses.
+fn key_of(addr: SocketAddr) -> (IpAddr, u16) {
+    (addr.ip().to_canonical(), addr.port())
 }
 
 #[derive(Debug, Default)]
@@ -39,10 +52,20 @@ struct PeerEntry {
 impl Peers {
     fn add(&self, addr: SocketAddr) -> Arc<PeerEntry> {
         let peer = Arc::default();
-        let mut peers = self.all.lock();
-        peers.retain(|(_, peer)| peer.strong_count() > 0);
-        peers.push((addr, Arc::downgrade(&peer)));
+        let Entries { by_addr, cleaned_at } = &mut *self.all.lock();
+        let is_open = |peer: &Weak<PeerEntry>| peer.strong_count() > 0;
+        if by_addr.len() > *cleaned_at {
+            by_addr.retain(|_, peers| peers.iter().any(is_open));
+            *cleaned_at = 2 * by_addr.len();
+        }
+        let peers = by_addr.entry(key_of(addr)).or_default();
+        peers.retain(is_open);
+        peers.push(Arc::downgrade(&peer));
         peer
+    }
+
+    pub(super) fn has_reader(&self) -> bool {
+        self.has_reader.load(Ordering::Relaxed)
     }
 
     /// Reports the error of a packet to the connections to `addr`. Ignores errors that affect only that packet, for
@@ -53,7 +76,7 @@ impl Peers {
             return;
         }
         let peers = self.all.lock();
-        for peer in peers.iter().filter(|(to, _)| is_same_host(*to, addr)).filter_map(|(_, peer)| peer.upgrade()) {
+        for peer in peers.by_addr.get(&key_of(addr)).into_iter().flatten().filter_map(Weak::upgrade) {
             if is_refusal {
                 peer.refused.notify_one();
             } else {
@@ -92,7 +115,7 @@ impl Refusals {
     /// Tells the system to report errors for packets to `addr`. A task must then wait for these reports, because unread
     /// ones take up room in the socket's receive buffer.
     pub(super) fn about(addr: SocketAddr, socket: &Arc<Socket>) -> Self {
-        let reads = !socket.peers.has_reader.load(Ordering::Relaxed) && error_queue::open(&socket.system).is_ok();
+        let reads = !socket.peers.has_reader() && error_queue::open(&socket.system).is_ok();
         Self { peer: socket.peers.add(addr), socket: reads.then(|| Arc::clone(socket)) }
     }
 
@@ -179,9 +202,9 @@ mod tests {
     #[test]
     fn removes_closed_connections() {
         let peers = Peers::default();
-        for _ in 0..3 {
-            let _ = peers.add(ADDR.parse().expect("an address"));
+        for port in [1, 1, 2, 3, 3] {
+            let _ = peers.add(([127, 0, 0, 1], port).into());
         }
-        assert_eq!(peers.all.lock().len(), 1);
+        assert_eq!(peers.all.lock().by_addr.values().flatten().count(), 1);
     }
 }

@@ -33,7 +33,7 @@ pub(super) struct RawSocket {
     /// The socket features that the system supports.
     pub(super) state: UdpSocketState,
     local_addr: SocketAddr,
-    /// The peers whose connections are notified of send errors. Empty on a server.
+    /// The peers whose connections are notified of send errors.
     pub(super) peers: Peers,
     /// The index of the interface of the latest peer with a link-local address, or 0. s2n-quic's addresses have no
     /// zone, so a socket reaches such peers on one interface only.

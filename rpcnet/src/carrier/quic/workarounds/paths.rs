@@ -31,6 +31,10 @@ impl Paths {
         }
     }
 
+    pub(crate) fn has_changed(&self) -> bool {
+        self.address_changes > 0
+    }
+
     #[inline]
     pub(crate) fn on_packet(&mut self) {
         self.has_packets = true;
