@@ -100,15 +100,57 @@ fn run(program: &str, arguments: &[&str]) {
     assert!(Command::new(program).args(arguments).status().expect(program).success(), "{program} {arguments:?}");
 }
 
+/// Returns whether this process has a network of its own. Otherwise, runs `test` in one that has.
+fn is_in_own_namespace(test: &str) -> bool {
+    if env::var_os("IN_OWN_NAMESPACE").is_some() {
+        run("ip", &["link", "set", "lo", "up"]);
+        return true;
+    }
+    let this = env::current_exe().expect("a program");
+    let this = this.to_str().expect("UTF-8");
+    run("unshare", &["--net", "env", "IN_OWN_NAMESPACE=1", this, "--ignored", "--nocapture", test]);
+    false
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root and ip"]
+async fn client_continues_at_a_new_address() {
+    if !is_in_own_namespace("networks::client_continues_at_a_new_address") {
+        return;
+    }
+    let ip = |line: String| run("ip", &Vec::from_iter(line.split(' ')));
+    // The second network has reserved addresses.
+    for network in ["10.9.0", "198.18.0"] {
+        let take_address = |host: u8| {
+            ip(format!("address add {network}.{host}/32 dev lo"));
+            ip(format!("route replace local {network}.1 dev lo table local src {network}.{host}"));
+        };
+        take_address(1);
+        take_address(2);
+        let addr = format!("{network}.1:7443");
+        let identity = rpcnet::Identity::self_signed([format!("{network}.1")]).expect("an identity");
+        let config = || ClientConfig::trusting(&identity).build().expect("valid");
+        let listening = ServerConfig::builder().with_bind_addr(addr.as_str()).with_identity(identity.clone());
+        let _server = serve(listening.with_tcp_fallback(true)).await;
+        let quic = ShapesClient::connect(addr.as_str(), config()).await.expect("QUIC");
+        let tcp = ShapesClient::connect(format!("tcp://{addr}"), config()).await.expect("TCP");
+        let (numbers, requests) = futures::channel::mpsc::unbounded();
+        let mut doubled = quic.double(requests).await.expect("a stream");
+
+        take_address(3);
+        ip(format!("address del {network}.2/32 dev lo"));
+        numbers.unbounded_send(2).expect("the call is open");
+        assert_eq!(doubled.next().await.expect("an item").expect("the stream continues"), 4);
+        tcp.with_timeout(Duration::from_secs(10)).echo(Bytes::new()).await.expect("a new connection");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs root and nftables"]
 async fn calls_continue_while_udp_is_dropped() {
-    if env::var_os("IN_OWN_NAMESPACE").is_none() {
-        let this = env::current_exe().expect("a program");
-        let command = ["--net", "env", "IN_OWN_NAMESPACE=1", this.to_str().expect("UTF-8"), "--ignored", "--nocapture"];
-        return run("unshare", &[&command[..], &["networks::calls_continue_while_udp_is_dropped"]].concat());
+    if !is_in_own_namespace("networks::calls_continue_while_udp_is_dropped") {
+        return;
     }
-    run("ip", &["link", "set", "lo", "up"]);
     let block = || {
         run("nft", &["table inet test { chain input { type filter hook input priority 0; meta l4proto udp drop; }; }"])
     };

@@ -21,7 +21,7 @@ use s2n_quic::provider::{
 };
 use s2n_quic_core::connection::{InitialId, LocalId};
 
-use super::events::Record;
+use super::{events::Record, workarounds::reserved_addresses};
 use crate::{limits::Accounts, target::PeerKey};
 
 /// The admission control of an endpoint. Clones share their state.
@@ -121,7 +121,7 @@ impl Slots {
 
 impl Limiter for HandshakeAdmission {
     fn on_connection_attempt(&mut self, attempt: &ConnectionAttempt<'_>) -> Outcome {
-        let client = SocketAddr::from(attempt.remote_address.clone());
+        let client = reserved_addresses::reveal(attempt.remote_address.clone().into());
         // s2n-quic cannot stop accepting connections, but it lets the application refuse each of them.
         if !self.accounts.admits_connection(client.into(), client) {
             return Outcome::close();
@@ -163,7 +163,7 @@ impl Format for Tokens {
     fn validate_token(&mut self, context: &mut Context<'_>, token: &[u8]) -> Option<InitialId> {
         // This is checked before the token is validated, because validation uses it up. The client will send the token
         // again, and a slot may be free by then.
-        let client = SocketAddr::from(context.remote_address.clone());
+        let client = reserved_addresses::reveal(context.remote_address.clone().into());
         let peer = client.into();
         let has_share = self.admission.slots.lock().has_share(peer);
         if !has_share || !self.admission.accounts.admits_connection(peer, client) {

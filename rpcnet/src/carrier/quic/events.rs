@@ -12,7 +12,7 @@ use super::{
     admission::HandshakeAdmission,
     errors::tls_alert,
     foreign_resets::ForeignResets,
-    workarounds::{Paths, system_ports},
+    workarounds::{Paths, reserved_addresses, system_ports},
 };
 use crate::{
     carrier::{
@@ -82,8 +82,8 @@ impl Subscriber for Recorder {
     }
 
     fn on_connection_started(&mut self, record: &mut Record, _: &Meta, started: &events::ConnectionStarted<'_>) {
-        let addr =
-            system_ports::reveal(started.path.remote_addr.clone().into(), started.path.local_addr.clone().into());
+        let remote = reserved_addresses::reveal(started.path.remote_addr.clone().into());
+        let addr = system_ports::reveal(remote, started.path.local_addr.clone().into());
         record.addr = Some(addr);
         if let Some(resets) = &mut self.foreign_resets {
             resets.add(started.path.remote_addr.clone().into(), &record.path);

@@ -16,7 +16,10 @@ use s2n_quic_core::{
 };
 
 use super::{
-    super::{event_loop::Receive, workarounds::system_ports},
+    super::{
+        event_loop::Receive,
+        workarounds::{reserved_addresses, system_ports},
+    },
     header, poll_yield,
     socket::{SLOT_BYTES, SLOTS, Socket},
     steering::Steering,
@@ -196,6 +199,7 @@ impl Buffers {
             // A client leaves its source address to the system, so that its connections follow it to a new one.
             if is_server {
                 system_ports::hide(&mut remote, &mut local);
+                reserved_addresses::hide(&mut remote);
                 local.set_ip(meta.dst_ip.unwrap_or(local.ip()));
             }
             let header = header(remote, local, Ecn::new(meta.ecn.map_or(0, |codepoint| codepoint as u8)));

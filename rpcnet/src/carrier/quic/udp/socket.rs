@@ -13,7 +13,12 @@ use std::{
 
 use quinn_udp::{BATCH_SIZE, Transmit, UdpSocketState};
 
-use super::{super::workarounds::system_ports, batch::Batch, receiver::Buffers, refusals::Peers};
+use super::{
+    super::workarounds::{reserved_addresses, system_ports},
+    batch::Batch,
+    receiver::Buffers,
+    refusals::Peers,
+};
 use crate::sys::{
     Readiness,
     datagrams::{self, RECEIVES_BATCHES, SENDS_BATCHES, SENDS_ECN},
@@ -140,7 +145,8 @@ impl RawSocket {
     pub(super) fn send(&self, batch: &Batch, bytes: &[u8]) -> io::Result<()> {
         let local = SocketAddr::from(*batch.path.local_address);
         let local_ip = local.ip();
-        let mut destination = system_ports::reveal((*batch.path.remote_address).into(), local);
+        let remote = reserved_addresses::reveal((*batch.path.remote_address).into());
+        let mut destination = system_ports::reveal(remote, local);
         if let SocketAddr::V6(destination) = &mut destination
             && destination.ip().is_unicast_link_local()
         {

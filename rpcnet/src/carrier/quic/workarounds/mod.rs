@@ -54,7 +54,8 @@
 //! | The remote address changes before it is validated | `Record::addr` in `events.rs` | `on_processed_packet` in `transport/path/manager.rs`; `remote_address` in `transport/connection/connection_impl.rs` |
 //! | No ping is sent while one is unacknowledged | `ping` in `session/calling/tasks.rs`, `probed_at` in `congestion.rs` | `send` in `transport/sync/flag.rs` |
 //! | A client's port may not change across 1024 | `workarounds/system_ports.rs` | `behaviour::port_may_not_change_across_1024` |
-//! | That rule cannot be replaced | `workarounds/system_ports.rs` | `path_migration` in `quic/provider.rs` |
+//! | A client with a reserved IPv4 address may not move | `workarounds/reserved_addresses.rs` | `on_migration_attempt` in `core/path/migration.rs` |
+//! | These rules cannot be replaced | `workarounds/system_ports.rs` | `path_migration` in `quic/provider.rs` |
 //! | IPv6 addresses have no zone | `interface` in `udp/socket.rs` | `behaviour::addresses_lose_their_zone` |
 //! | Pacing depends on the smoothed round-trip time | `congestion.rs`, `LOCAL_RTT_MAX` in `carrier/path.rs` | `behaviour::smoothed_round_trip_time_decides_on_pacing` |
 //!
@@ -89,6 +90,7 @@ mod first_windows;
 mod new_streams;
 mod paths;
 mod reassembly;
+pub(super) mod reserved_addresses;
 mod send_buffer;
 mod sent_buffers;
 mod stream;

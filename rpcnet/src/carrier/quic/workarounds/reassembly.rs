@@ -42,7 +42,10 @@ use s2n_quic_core::{
 };
 use tokio::sync::Notify;
 
-use super::new_streams::{NewStreams, StreamIds, opens_forbidden, stream_type};
+use super::{
+    new_streams::{NewStreams, StreamIds, opens_forbidden, stream_type},
+    reserved_addresses,
+};
 use crate::{carrier::windows::Windows, limits::Accounts};
 
 /// Observes the frames of each connection.
@@ -105,7 +108,7 @@ impl Subscriber for FrameObserver {
         _: &ConnectionMeta,
         started: &events::ConnectionStarted<'_>,
     ) {
-        let addr = SocketAddr::from(started.path.remote_addr.clone());
+        let addr = reserved_addresses::reveal(started.path.remote_addr.clone().into());
         received.new_streams =
             self.accounts.as_ref().map(|accounts| (NewStreams::new(accounts.count_streams(addr.into())), addr));
     }

@@ -26,6 +26,7 @@ use super::super::{
     header, poll_yield,
     socket::{SLOT_BYTES, SLOTS},
 };
+use crate::carrier::quic::workarounds::reserved_addresses;
 use crate::carrier::quic::{connection_id::Tag, settings::RECEIVE_BUFFER_BYTES};
 
 /// A relay for packets whose connection ids start with `tag`.
@@ -124,7 +125,10 @@ impl RelayReceiver {
 fn encode(header: &Header<Tuple>) -> [u8; HEAD_BYTES] {
     let mut head = [0; HEAD_BYTES];
     head[0] = header.ecn as u8;
-    let addrs = [SocketAddr::from(*header.path.remote_address), SocketAddr::from(*header.path.local_address)];
+    let addrs = [
+        reserved_addresses::reveal((*header.path.remote_address).into()),
+        SocketAddr::from(*header.path.local_address),
+    ];
     for (bytes, addr) in head[1..].chunks_exact_mut(ADDR_BYTES).zip(addrs) {
         let ip = match addr.ip() {
             IpAddr::V4(ip) => ip.to_ipv6_mapped(),
@@ -147,7 +151,9 @@ fn decode(head: &[u8; HEAD_BYTES]) -> Header<Tuple> {
         };
         SocketAddr::new(ip, u16::from_be_bytes([high, low]))
     };
-    header(addr(1), addr(1 + ADDR_BYTES), Ecn::new(head[0]))
+    let mut remote = addr(1);
+    reserved_addresses::hide(&mut remote);
+    header(remote, addr(1 + ADDR_BYTES), Ecn::new(head[0]))
 }
 
 /// The size of an encoded address: an IPv4 flag, the IP address in IPv6 format, and the port.
