@@ -233,10 +233,11 @@ macro_rules! connection_setters {
             /// can fill the window, and so block all other calls on the connection.
             pub fn with_connection_window_size(bytes: u32) => connection.settings.connection_window_bytes = Some(bytes);
 
-            /// Sets the flow control window of a single stream, in bytes (default: 1 MiB).
+            /// Sets the flow control window of a single stream, in bytes (default: 1 MiB, which grows to 4 MiB on a long
+            /// path). A window that you set does not grow.
             ///
             /// Must be between 16 KiB and 4 GiB - 1. A stream carries at most one window per round trip, so the default
-            /// permits 10 MB/s at 100 ms. For more, raise it at both ends, and keep the
+            /// permits over 30 MB/s at 100 ms. For more, raise it at both ends, and keep the
             /// [connection's window](Self::with_connection_window_size) larger. Over QUIC, this setting is also the
             /// size of each stream's send buffer, which has at least 1 MiB. A stream that the peer does not read takes
             /// this much memory at each end, and counts towards a server's memory limit.
