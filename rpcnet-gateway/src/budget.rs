@@ -12,7 +12,7 @@ use std::{
 use parking_lot::Mutex;
 use rpcnet::RemoteCaller;
 
-/// A limited resource. An address may use a multiple of what it leaves free.
+/// A limited resource. An address may use a multiple of the amount that remains free.
 #[derive(Debug)]
 pub struct Budget {
     max: usize,

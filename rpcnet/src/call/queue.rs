@@ -202,7 +202,7 @@ impl MessageQueue {
         }
     }
 
-    /// Releases the memory that was reserved for items. Those that were produced count by themselves.
+    /// Releases the memory that was reserved for items. Produced items are counted separately.
     pub(crate) fn end_reservation(&self) {
         if let Some(budget) = &mut self.state.lock().budget {
             budget.end_reservation();

@@ -25,7 +25,7 @@ pub(crate) struct ServerLimits {
     pub(crate) buffer_bytes_max: Option<usize>,
     /// The memory beyond which senders wait. `None` selects the default, which depends on the maximum message size.
     pub(crate) memory_budget: Option<usize>,
-    /// `None` selects the default, with which clients may stall while nobody needs their memory.
+    /// `None` selects the default, with which clients may stall while no other call needs memory.
     pub(crate) stall_timeout: Option<Duration>,
     /// The maximum duration of a unary call.
     pub(crate) timeout_max: Duration,

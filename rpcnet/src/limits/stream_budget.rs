@@ -1,7 +1,7 @@
 //! The memory for the responses of a streaming call.
 //!
 //! A stream runs ahead of its reader while there is room for that. Otherwise, it produces only items that the reader
-//! has credit for or awaits, so that paused streams cannot take the memory of those that are read.
+//! has credit for or awaits, so that paused streams cannot take the memory that active streams need.
 
 use std::{
     sync::{Arc, atomic::Ordering},

@@ -13,7 +13,7 @@ pub(super) async fn unused_grants(hostile: Hostile) {
     swarm(hostile.with_credit(), 9, Windows::OPEN, async |peer, _| ask_for_memory(&peer, 4_000_000).await).await;
 }
 
-/// Competes for the memory of small calls, such as those of the well-behaved client.
+/// Competes for the memory of small calls, which the well-behaved client also needs.
 pub(super) async fn unused_small_grants(hostile: Hostile) {
     swarm(hostile.with_credit(), 30, Windows::OPEN, async |peer, _| ask_for_memory(&peer, 120_000).await).await;
 }

@@ -1,4 +1,4 @@
-//! The state of a server's memory: who holds it, who waits for it, and who has stalled. This module does no IO.
+//! Records the holders of a server's memory, their stalls, and the waiters. This module does no IO.
 
 use std::{
     cmp::Reverse,
@@ -59,7 +59,7 @@ pub(crate) enum Until {
     Responded,
 }
 
-/// The position of a waiter among those of its connection. The smallest goes first.
+/// The position of a waiter within its connection. The smallest goes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Rank {
     /// A handler that has started.
@@ -384,7 +384,7 @@ impl<C: Clone> Ledger<C> {
         }
     }
 
-    /// Grants memory to the connections of a line in turns. Those without room keep their places at its front.
+    /// Grants memory to the connections of a line in turns. A connection without room stays at its front.
     fn serve(&mut self, usage: Use) {
         let Some(Line { connections: mut turns, .. }) = self.lines.remove(&usage) else { return };
         let mut blocked = VecDeque::new();

@@ -200,7 +200,7 @@ impl Standing<'_> {
         self.usage(Totals::charged)
     }
 
-    /// Returns all bytes, including those that another limit covers.
+    /// Returns all bytes, even if another limit covers them.
     pub(crate) fn held(&self) -> LimitUsage {
         self.usage(Totals::held)
     }

@@ -232,8 +232,8 @@ impl PacketFilter {
     }
 }
 
-/// Reduces the limits in all MAX_STREAM_DATA frames of a packet by `reserve` bytes, and those of bidirectional streams
-/// also by `narrowing`.
+/// Reduces the limits in all MAX_STREAM_DATA frames of a packet by `reserve` bytes. The limit of a bidirectional
+/// stream is also reduced by `narrowing`.
 #[cold]
 fn lower_limits(frames: &mut [u8], reserve: u32, narrowing: u32) {
     let mut end = 0;
