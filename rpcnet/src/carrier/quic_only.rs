@@ -20,10 +20,10 @@ impl Connection {
         quic.peer_gone().await
     }
 
-    /// Waits until the system reports that the process of a client has ended while it `has_calls`.
-    pub(crate) async fn client_gone(&self, has_calls: impl Fn() -> bool) {
+    /// Waits until the system reports that the process of a client has ended while it `expects_probes`.
+    pub(crate) async fn client_gone(&self, expects_probes: impl Fn() -> bool) {
         let Some(quic) = self.quic() else { return pending().await };
-        quic.client_gone(has_calls).await;
+        quic.client_gone(expects_probes).await;
     }
 
     /// Waits until the carrier cannot keep the connection for much longer, so that the peer should open another one.

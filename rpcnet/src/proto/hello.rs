@@ -140,6 +140,16 @@ impl Hello {
         self.obeys_credit() && self.features & LIMITED_REQUESTS != 0
     }
 
+    /// Announces that a client with calls in flight probes a silent server after their quiet time.
+    pub(crate) const fn with_probes(self, probes: bool) -> Self {
+        Self { features: self.features | if probes { PROBES } else { 0 }, ..self }
+    }
+
+    /// Returns whether the client probes a silent server, which shows the server its current address.
+    pub(crate) const fn probes(&self) -> bool {
+        self.features & PROBES != 0
+    }
+
     /// Announces the compression that the sender supports.
     pub(crate) fn with_compression(self, compression: Compression) -> Self {
         Self { features: self.features | feature_of(compression), ..self }
@@ -246,6 +256,7 @@ const OUTLOOKS: u32 = 0x80;
 const LOOKUPS: u32 = 0x100;
 const CREDIT: u32 = 0x200;
 const LIMITED_REQUESTS: u32 = 0x400;
+const PROBES: u32 = 0x800;
 /// The maximum number of schemas in a hello frame. They take 8 KiB.
 const SCHEMAS_MAX: usize = 512;
 

@@ -142,6 +142,15 @@ async fn client_continues_at_a_new_address() {
         numbers.unbounded_send(2).expect("the call is open");
         assert_eq!(doubled.next().await.expect("an item").expect("the stream continues"), 4);
         tcp.with_timeout(Duration::from_secs(10)).echo(Bytes::new()).await.expect("a new connection");
+
+        // s2n-quic follows a connection to five addresses.
+        for host in 4..16 {
+            take_address(host);
+            ip(format!("address del {network}.{}/32 dev lo", host - 1));
+            for _ in 0..10 {
+                quic.with_timeout(Duration::from_secs(10)).echo(Bytes::new()).await.expect("a response");
+            }
+        }
     }
 }
 

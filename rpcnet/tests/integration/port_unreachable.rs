@@ -52,19 +52,31 @@ async fn call_in_flight_fails_soon_after_the_servers_socket_closes() {
     assert!(error.to_string().contains("port unreachable"), "{error}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(linux), ignore = "only Linux reports a closed port to an established connection")]
-async fn server_drops_a_stream_soon_after_the_clients_socket_closes() {
+/// Closes the port of a client that receives a stream. Returns whether the server drops the stream within `time`.
+async fn server_drops_stream(client: ClientConfigBuilder, time: Duration) -> bool {
     let (running, mut dropped) = mpsc::channel(1);
     let config = development().with_idle_timeout(Duration::from_secs(3600)).build().expect("valid");
     let ticks = TicksServer::new(Clock(Mutex::new(Some(running))));
     let server = Server::builder(config).service(ticks).start().await.expect("a free port");
     let proxy = Proxy::to(server.local_addr());
-    let client = TicksClient::new(raw_client_over(&proxy, patient()).await);
+    let client = TicksClient::new(raw_client_over(&proxy, client).await);
     let mut ticks = client.ticks().await.expect("a stream");
     ticks.next().await.expect("a tick").expect("no error");
     drop(proxy);
-    assert_eq!(timeout(SOON, dropped.recv()).await, Ok(None));
+    timeout(time, dropped.recv()).await.is_ok()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(linux), ignore = "only Linux reports a closed port to an established connection")]
+async fn server_drops_a_stream_soon_after_the_clients_socket_closes() {
+    let probing = ClientConfig::development().with_idle_timeout(Duration::from_secs(3600));
+    assert!(server_drops_stream(probing, SOON).await);
+}
+
+/// Behind a NAT that has forgotten it, such a client shows its new address only with its next keep-alive packet.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn server_keeps_the_stream_of_a_client_that_does_not_probe() {
+    assert!(!server_drops_stream(patient(), Duration::from_secs(5)).await);
 }
 
 #[rpcnet::service]

@@ -44,7 +44,7 @@ impl ForeignResets {
     /// Counts the current datagram, which belongs to no connection, for the connections to its source.
     pub(super) fn count(&self) {
         let source = SocketAddr::from(*self.source.0.lock());
-        let paths = self.paths.iter().filter(|(peer, _)| super::is_same_host(*peer, source));
+        let paths = self.paths.iter().filter(|(peer, _)| super::key_of(*peer) == super::key_of(source));
         paths.filter_map(|(_, path)| path.upgrade()).for_each(|path| path.record_foreign_reset());
     }
 }

@@ -27,7 +27,14 @@ mod tests;
 mod udp;
 mod workarounds;
 
-use std::{any::Any, future::pending, mem, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    any::Any,
+    future::pending,
+    mem,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 use s2n_quic::{
@@ -171,14 +178,14 @@ impl Connection {
         port_unreachable::peer_gone(&self.path, || drop(self.ping()), || refusals.refused()).await
     }
 
-    pub(super) async fn client_gone(&self, has_calls: impl Fn() -> bool) {
+    pub(super) async fn client_gone(&self, expects_probes: impl Fn() -> bool) {
         if !self.socket.reads_refusals() {
             return pending().await;
         }
         let refusals = self.socket.refusals(self.peer_addr);
         // The reports are about the client's first address.
         let quiet_at_first_address = |record: &mut Record| (!record.paths.has_changed()).then_some(record.quiet);
-        let quiet = || self.query(quiet_at_first_address).filter(|_| has_calls());
+        let quiet = || self.query(quiet_at_first_address).filter(|_| expects_probes());
         port_unreachable::client_gone(&self.path, quiet, || refusals.refused()).await;
     }
 
@@ -236,9 +243,9 @@ fn split(stream: BidirectionalStream, buffer: SendBuffer) -> Stream {
     (super::ReceiveStream::Quic(receive.into()), super::SendStream::Quic(SendStream::new(send, buffer)))
 }
 
-/// Compares IP addresses and ports, but not the flow label and other fields that the system may add to IPv6 addresses.
-fn is_same_host(one: SocketAddr, other: SocketAddr) -> bool {
-    (one.ip().to_canonical(), one.port()) == (other.ip().to_canonical(), other.port())
+/// Returns the IP address and port, without the flow label and other fields that the system may add to IPv6 addresses.
+fn key_of(addr: SocketAddr) -> (IpAddr, u16) {
+    (addr.ip().to_canonical(), addr.port())
 }
 
 fn close(handle: &Handle, code: CloseCode) {

@@ -133,7 +133,7 @@ impl Session {
                     self.share.log(reason, "");
                     CloseCode::Stalled
                 }
-                () = self.carrier.client_gone(|| self.share.usage(Resource::Calls).connection > 0) => {
+                () = self.carrier.client_gone(|| self.expects_probes()) => {
                     tracing::debug!(peer = %self.share.link.peer_addr(), "client lost: its port is unreachable");
                     CloseCode::Done
                 }
@@ -146,6 +146,11 @@ impl Session {
         // The guard is dropped before the streams, whose resets would otherwise precede the close.
         let mut closing = CloseOnDrop { session: self, code: CloseCode::Done };
         closing.set_code(streams.serve().await);
+    }
+
+    /// Returns whether the client would soon show up at a new address, if it had one.
+    fn expects_probes(&self) -> bool {
+        self.hello.get().is_some_and(Hello::probes) && self.share.usage(Resource::Calls).connection > 0
     }
 
     /// Determines the user of the connection. Returns when the login has expired, or if the hook fails.

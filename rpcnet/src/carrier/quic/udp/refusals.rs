@@ -18,7 +18,7 @@ use std::{
 use parking_lot::Mutex;
 use tokio::sync::{Notify, SetOnce};
 
-use super::socket::Socket;
+use super::{super::key_of, socket::Socket};
 use crate::sys::error_queue;
 
 /// The peers of a socket. The socket has one error queue for all of them, so each error is passed on to the
@@ -35,11 +35,6 @@ struct Entries {
     by_addr: BTreeMap<(IpAddr, u16), Vec<Weak<PeerEntry>>>,
     /// The number of addresses beyond which those without a connection are removed.
     cleaned_at: usize,
-}
-
-/// Leaves out the flow label and other fields that the system may add to IPv6 addresses.
-fn key_of(addr: SocketAddr) -> (IpAddr, u16) {
-    (addr.ip().to_canonical(), addr.port())
 }
 
 #[derive(Debug, Default)]
