@@ -103,9 +103,10 @@ class Connection:
         bytes_max = self.config.max_message_size
         serves = bool(self.session.host.handlers)
         self._control = await self.mux.open()
-        on_answer()
         self._control.write(wire.CONTROL + wire.hello(0, bytes_max, serves, wire.WANTS_SCHEMAS | wire.OBEYS_CREDIT))
         sent_at = monotonic()
+        await self.mux.answered()
+        on_answer()
         _, hello = await Reader(self._control).read(wire.HELLO)
         self.mux.liveness.on_round_trip(monotonic() - sent_at)
         calls_max, peer_bytes_max, features = wire.read_hello(hello)

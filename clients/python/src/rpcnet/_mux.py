@@ -20,6 +20,8 @@ from ._signal import Signal
 _WINDOW = 1 << 20
 _WINDOW_MAX = 4 << 20
 _STREAM_BYTES_PER_SECOND = 125_000_000
+# The data that the first stream may send before the server's windows are known. The hello fits.
+_EARLY_BYTES = 1024
 QUEUED_BYTES = 256 << 10
 _BATCH_BYTES = 64 << 10
 _FRAME_DATA_BYTES = RECORD_BYTES - 32
@@ -155,7 +157,7 @@ class Mux:
         self.on_data: Callable[[], None] = lambda: None  # Runs when stream data is sent or received.
         self.error: RpcError | None = None
         self.liveness = Liveness(monotonic())
-        self.peer = Parameters()
+        self.peer = Parameters(peer_stream_window=_EARLY_BYTES)
         self.peer_names: list[str] = []  # The names that the carrier has verified.
         self._has_peer_parameters = False
         self._idle_timeout = idle_timeout
@@ -165,11 +167,11 @@ class Mux:
 
         self._streams: dict[int, Stream] = {}
         self._scheduled: dict[Stream, None] = {}
-        self._bidirectional = _Counts(accept_limit=_INCOMING_CALL_STREAMS if serves else 0)
+        self._bidirectional = _Counts(accept_limit=_INCOMING_CALL_STREAMS if serves else 0, open_limit=1)
         self._unidirectional = _Counts(accept_limit=_INCOMING_RESPONSE_STREAMS)
         self._pacing = Pacing(monotonic())
         self._held_back: dict[Stream, None] = {}  # The streams that wait for `_pacing`.
-        self._credit = 0
+        self._credit = _EARLY_BYTES
         self._is_flush_due = False
         self._is_paused = True
 
@@ -203,6 +205,12 @@ class Mux:
         counts.opened += 1
         self._streams[stream.id] = stream
         return stream
+
+    async def answered(self) -> None:
+        """Waits for the peer's parameters."""
+        await self._changed.until(lambda: self.error or self._has_peer_parameters)
+        if self.error:
+            raise self.error.with_executed(Executed.NO)
 
     def probe(self) -> None:
         """Sends a ping at once, so that a later pause of this process does not count as the peer's silence."""
@@ -307,7 +315,9 @@ class Mux:
     def _on_parameters(self, peer: Parameters) -> None:
         self.peer = peer
         self._has_peer_parameters = True
-        self._credit = peer.connection_window
+        self._credit = max(self._credit, peer.connection_window)
+        for stream in self._streams.values():
+            stream.credit = max(stream.credit, peer.peer_stream_window)
         self._bidirectional.open_limit = peer.bidirectional_streams
         self._unidirectional.open_limit = peer.unidirectional_streams
         self.liveness.negotiate(self._idle_timeout, peer.idle_timeout_ms / 1000)
