@@ -56,6 +56,25 @@ export function the_idle_timeout_is_announced_only_if_there_is_one() {
   equal(firstParameter(newMux())[0], 4);
 }
 
+export function the_window_of_a_stream_grows_with_the_round_trip() {
+  const MIB = 2 ** 20;
+  for (const [roundTrip, window] of [
+    [1, MIB],
+    [20, 2_500_000],
+    [200, 4 * MIB],
+  ]) {
+    const mux = newMux();
+    const stream = mux.open(0);
+    mux.nextRecord(0);
+    mux.receive(Uint8Array.from([...GENEROUS, ...PONG, 0]), roundTrip);
+    stream.window.take(MIB);
+    stream.incoming.push(new Uint8Array(MIB));
+    stream.read(MIB);
+    const limit = new DataView(mux.nextRecord(roundTrip).slice(2, 6).buffer).getUint32(0) % 2 ** 30;
+    equal([roundTrip, limit], [roundTrip, MIB + window]);
+  }
+}
+
 /** Returns the encoded number of the ping that ends a record. The data of these tests consists of zeros. */
 function pingOf(record) {
   const start = record.lastIndexOf(PING[0], -PING.length - 1);
