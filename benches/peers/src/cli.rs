@@ -42,6 +42,9 @@ pub(crate) struct Options {
     #[arg(long, group = "study", conflicts_with_all = COMPARISON_OPTIONS, value_name = "ROUTES")]
     #[arg(value_delimiter = ',', num_args = 0.., default_missing_values = ["direct", "dial-in"])]
     pub(crate) overload: Option<Vec<Route>>,
+    /// Measures only how long clients wait on emulated links with delay, a rate and loss. Needs root.
+    #[arg(long, group = "study", conflicts_with_all = ["quick", "growth", "baseline", "json", "parts", "veth", "systems"])]
+    pub(crate) links: bool,
     /// Connects server and client by a veth pair with an MTU of 1,500 bytes, instead of loopback. Needs root.
     #[arg(long)]
     pub(crate) veth: bool,
@@ -78,7 +81,7 @@ pub(crate) struct Options {
     /// Number of rounds. Each round measures every system once [default: 5, quick: 3, with a baseline: 15].
     #[arg(long)]
     pub(crate) rounds: Option<usize>,
-    /// Duration of each measurement in seconds [default: 2, quick: 0.19, serial: 15, overload: 20].
+    /// Duration of each measurement in seconds [default: 2, quick: 0.19, serial: 15, overload: 20, links: 3].
     #[arg(long, value_parser = seconds)]
     pub(crate) seconds: Option<Duration>,
     /// Number of idle connections to open for measuring their memory use.
@@ -156,6 +159,7 @@ impl ChildCommand {
             Self::Load(args) => &args.common,
             Self::Overload(args) => &args.common,
             Self::Hold(args) => &args.common,
+            Self::Trip(args) => &args.common,
         }
     }
 }
@@ -175,6 +179,9 @@ pub(crate) enum ChildCommand {
     /// Overloads a server and reports the results.
     #[command(hide = true)]
     Overload(OverloadArgs),
+    /// Reports how long a client waits.
+    #[command(hide = true)]
+    Trip(TripArgs),
 }
 
 /// Options that all child processes share.
@@ -302,6 +309,42 @@ pub(crate) struct OverloadArgs {
     pub(crate) seconds: Duration,
 }
 
+/// Options of a client process that measures how long it waits.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct TripArgs {
+    /// Options that all child processes share.
+    #[command(flatten)]
+    pub(crate) common: CommonArgs,
+    /// The server.
+    #[command(flatten)]
+    pub(crate) server: ServerArgs,
+    /// The number of connections that make small calls.
+    #[arg(long)]
+    pub(crate) connections: usize,
+    #[arg(long)]
+    pub(crate) trip: Trip,
+    /// The duration of the measurement in seconds.
+    #[arg(long, value_parser = seconds)]
+    pub(crate) seconds: Duration,
+}
+
+/// The time that a client measures on an emulated link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Trip {
+    /// A new connection and its first call.
+    Connect,
+    /// A response of 3 MB.
+    Download,
+    /// A request of 3 MB.
+    Upload,
+    /// Each MiB of a stream.
+    Stream,
+    /// A small call, while a stream uses the same connection.
+    Beside,
+    /// The 99th percentile of small calls.
+    Tail,
+}
+
 /// Options of a client process that generates load.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct LoadArgs {
@@ -388,7 +431,7 @@ macro_rules! display {
         }
     )*};
 }
-display!(Flavor, Layers, Part, Placement, Route, SystemName, Work);
+display!(Flavor, Layers, Part, Placement, Route, SystemName, Trip, Work);
 
 /// Parses a number of seconds, which may have a fractional part.
 fn seconds(text: &str) -> Result<Duration, String> {

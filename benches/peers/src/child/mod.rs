@@ -7,6 +7,7 @@ mod overload;
 mod serve;
 mod system_calls;
 mod task_samples;
+mod trip;
 
 use std::io::Read;
 use std::time::Duration;
@@ -96,6 +97,12 @@ pub(crate) fn run(command: &ChildCommand) -> Result<()> {
             exit_after(args.seconds + GRACE);
             let runtime = runtime(args.common.flavor, None)?;
             say(&with_system!(args.common.system, S => runtime.block_on(overload::run::<S>(args)))?)?;
+            std::process::exit(0)
+        }
+        ChildCommand::Trip(args) => {
+            exit_after(args.seconds + GRACE);
+            let runtime = runtime(args.common.flavor, None)?;
+            say(&with_system!(args.common.system, S => runtime.block_on(trip::run::<S>(args)))?)?;
             std::process::exit(0)
         }
         ChildCommand::Hold(args) => {

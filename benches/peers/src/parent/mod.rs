@@ -4,6 +4,8 @@ mod bench;
 mod children;
 mod idle;
 mod json;
+mod link;
+mod links;
 mod locks;
 mod measure;
 mod network;
@@ -38,6 +40,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     }
     if let Some(routes) = &options.overload {
         return overload::run(options, routes, plan.arrangement, &Bench::new(options, &plan)?);
+    }
+    if options.links {
+        return links::run(options, plan.arrangement, Bench::new(options, &plan)?);
     }
     report::opening(options, &plan);
 

@@ -1,10 +1,13 @@
-//! The network between server and client: loopback, or two network namespaces that a veth pair joins.
+//! The network between server and client: loopback, or two network namespaces that a veth pair or an
+//! emulated link joins.
 
 use std::ffi::OsStr;
 use std::net::Ipv4Addr;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+
+use super::link::{Emulator, Link};
 
 /// One end of the network.
 #[derive(Clone, Copy)]
@@ -17,26 +20,50 @@ pub(super) enum Side {
 pub(super) struct Network {
     /// The namespace of each [`Side`]. `None` for loopback.
     namespaces: Option<[String; 2]>,
+    emulator: Option<Emulator>,
 }
 
 impl Network {
     pub(super) fn loopback() -> Self {
-        Self { namespaces: None }
+        Self { namespaces: None, emulator: None }
     }
 
     /// Creates two namespaces and a veth pair with the MTU of Ethernet.
     pub(super) fn veth() -> Result<Self> {
-        let [server, client] = ["server", "client"].map(|side| format!("peers-{}-{side}", std::process::id()));
-        let network = Self { namespaces: Some([server.clone(), client.clone()]) };
-        ip(&format!("netns add {server}"))?;
-        ip(&format!("netns add {client}"))?;
-        ip(&format!("link add eth0 netns {server} type veth peer eth0 netns {client}"))?;
-        for (namespace, address) in [server, client].iter().zip(ADDRESSES) {
-            ip(&format!("-netns {namespace} address add {address}/24 dev eth0"))?;
-            ip(&format!("-netns {namespace} link set eth0 mtu 1500 up"))?;
-            ip(&format!("-netns {namespace} link set lo up"))?;
+        let (network, [server, client]) = Self::unconnected()?;
+        ip(&format!("link add {DEVICE} netns {server} type veth peer {DEVICE} netns {client}"))?;
+        network.start_devices()?;
+        Ok(network)
+    }
+
+    /// Creates two namespaces and an emulated link, on which TCP uses the congestion control `tcp`.
+    pub(super) fn emulated(link: Link, seed: u64, tcp: &str) -> Result<Self> {
+        let (mut network, namespaces) = Self::unconnected()?;
+        network.emulator = Some(Emulator::start(link, seed, namespaces.clone())?);
+        network.start_devices()?;
+        for (namespace, peer) in namespaces.iter().zip(ADDRESSES.iter().rev()) {
+            ip(&format!("-netns {namespace} link set {DEVICE} txqueuelen {UNREAD_PACKETS_MAX}"))?;
+            ip(&format!("-netns {namespace} route add {peer} dev {DEVICE} congctl {tcp}"))?;
         }
         Ok(network)
+    }
+
+    fn unconnected() -> Result<(Self, [String; 2])> {
+        let namespaces = ["server", "client"].map(|side| format!("peers-{}-{side}", std::process::id()));
+        let network = Self { namespaces: Some(namespaces.clone()), emulator: None };
+        for namespace in &namespaces {
+            ip(&format!("netns add {namespace}"))?;
+        }
+        Ok((network, namespaces))
+    }
+
+    fn start_devices(&self) -> Result<()> {
+        for (namespace, address) in self.namespaces.iter().flatten().zip(ADDRESSES) {
+            ip(&format!("-netns {namespace} address add {address}/24 dev {DEVICE}"))?;
+            ip(&format!("-netns {namespace} link set {DEVICE} mtu {MTU} up"))?;
+            ip(&format!("-netns {namespace} link set lo up"))?;
+        }
+        Ok(())
     }
 
     /// Returns the address of a side.
@@ -66,11 +93,17 @@ impl Drop for Network {
 
 fn ip(arguments: &str) -> Result<()> {
     let output = Command::new("ip").args(arguments.split(' ')).output();
-    let output = output.context("cannot run `ip`: --veth needs iproute2")?;
+    let output = output.context("cannot run `ip`: --veth and --links need iproute2")?;
     let reason = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "`ip {arguments}` failed: {}. --veth needs root", reason.trim());
+    ensure!(output.status.success(), "`ip {arguments}` failed: {}. --veth and --links need root", reason.trim());
     Ok(())
 }
+
+/// The name of the device in each namespace.
+pub(super) const DEVICE: &str = "eth0";
+pub(super) const MTU: usize = 1_500;
+/// Enough for any burst, so that only the emulated queue drops packets.
+const UNREAD_PACKETS_MAX: u32 = 10_000;
 
 /// The address of each [`Side`], from the range for benchmarks in RFC 2544.
 const ADDRESSES: [Ipv4Addr; 2] = [Ipv4Addr::new(198, 18, 0, 1), Ipv4Addr::new(198, 18, 0, 2)];

@@ -183,7 +183,7 @@ impl Plan {
     pub(super) fn of(options: &Options) -> Self {
         let comparisons = match &options.baseline {
             Some(program) => baseline(options, program),
-            None if options.serial || options.overload.is_some() => Vec::new(),
+            None if options.serial || options.links || options.overload.is_some() => Vec::new(),
             None if options.growth => growth(options),
             None => comparison(options),
         };

@@ -15,7 +15,7 @@ pub(super) struct Spread {
 
 impl Spread {
     /// Computes the median and the range of one or more values.
-    fn of(figures: &[f64]) -> Self {
+    pub(super) fn of(figures: &[f64]) -> Self {
         Self {
             median: median(figures),
             min: figures.iter().copied().fold(f64::INFINITY, f64::min),

@@ -42,7 +42,7 @@ pub(crate) use self::rpcnet::{OverQuic, OverReverse, OverTcp, OverUnix, Rpcnet, 
 #[cfg(feature = "grpc")]
 pub(crate) use self::rpcnet_grpc::RpcnetGrpc;
 pub(crate) use self::tarpc::Tarpc;
-pub(crate) use self::tonic::Tonic;
+pub(crate) use self::tonic::{DefaultTonic, Tonic};
 pub(crate) use self::udp::Udp;
 
 /// A measured system, which has a server and a client.
@@ -181,6 +181,9 @@ pub(crate) enum SystemName {
     RpcnetGrpc,
     /// tonic, with gRPC over HTTP/2 and TLS.
     Tonic,
+    /// tonic with its default windows and limits.
+    #[serde(rename = "tonic-default")]
+    TonicDefault,
     /// tarpc, with bincode over TLS.
     Tarpc,
     /// irpc, with postcard over QUIC.
@@ -259,6 +262,10 @@ macro_rules! with_system {
             }
             $crate::systems::SystemName::Tonic => {
                 type $S = $crate::systems::Tonic;
+                $body
+            }
+            $crate::systems::SystemName::TonicDefault => {
+                type $S = $crate::systems::DefaultTonic;
                 $body
             }
             $crate::systems::SystemName::Tarpc => {

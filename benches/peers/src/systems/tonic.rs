@@ -30,75 +30,92 @@ mod generated {
 use generated::echo_client::EchoClient;
 use generated::echo_server::{Echo, EchoServer};
 
-/// tonic 0.14 with its TLS support.
+/// tonic 0.14 with its TLS support, tuned for these measurements.
 pub(crate) struct Tonic;
+
+/// tonic with its default windows and limits.
+pub(crate) struct DefaultTonic;
 
 impl System for Tonic {
     type Client = EchoClient<Channel>;
 
     async fn serve(setup: &Setup) -> Result<SocketAddr> {
-        tls::prefer_aes_128();
-        let certificate = std::fs::read(&setup.certificates.certificate)?;
-        let key = std::fs::read(&setup.certificates.key)?;
-        let identity = Identity::from_pem(certificate, key);
-        let incoming = TcpIncoming::bind(setup.local)?.with_nodelay(Some(true));
-        let address = incoming.local_addr()?;
-        let service = EchoServer::new(Handler).max_decoding_message_size(MESSAGE_BYTES_MAX);
-        let mut server = Server::builder();
-        let routes = match setup.layers {
-            None => Routes::new(service),
-            Some(Layers::Interceptor) => Routes::new(InterceptedService::new(service, read_metadata)),
-            Some(Layers::Metrics) => {
-                let durations = histogram()?;
-                let layer = MapFutureLayer::new(move |call| record(durations.clone(), call));
-                Routes::new(layer.named_layer(service))
-            }
-            Some(Layers::Spans) => {
-                server = server.trace_fn(new_span);
-                Routes::new(service)
-            }
-            Some(Layers::Everything) => {
-                server = server.trace_fn(new_span);
-                let durations = histogram()?;
-                let layer = MapFutureLayer::new(move |call| record(durations.clone(), call));
-                Routes::new(layer.named_layer(InterceptedService::new(service, read_metadata)))
-            }
-        };
-        let server = server
-            .tls_config(ServerTlsConfig::new().identity(identity))?
+        let server = Server::builder()
             .max_concurrent_streams(STREAMS_MAX)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-            .max_frame_size(FRAME_BYTES_MAX)
-            .add_routes(routes);
-        tokio::spawn(async move {
-            if let Err(error) = server.serve_with_incoming(incoming).await {
-                eprintln!("tonic's server stopped: {error}");
-            }
-        });
-        Ok(address)
+            .max_frame_size(FRAME_BYTES_MAX);
+        serve(server, setup)
     }
 
     async fn connect(server: SocketAddr, setup: &Setup) -> Result<Self::Client> {
-        tls::prefer_aes_128();
-        let authority = Certificate::from_pem(std::fs::read(&setup.certificates.authority)?);
-        let tls = ClientTlsConfig::new().ca_certificate(authority).domain_name(SERVER_NAME);
-        let mut endpoint = Endpoint::from_shared(format!("https://{server}"))?;
-        if let Some(timeout) = setup.timeout {
-            endpoint = endpoint.timeout(timeout);
-        }
-        let channel = endpoint
-            .tls_config(tls)?
-            .tcp_nodelay(true)
+        let endpoint = endpoint(server, setup)?
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .max_frame_size(FRAME_BYTES_MAX)
-            .buffer_size(REQUESTS_BUFFERED)
-            .connect()
-            .await
-            .context("connecting with tonic")?;
+            .buffer_size(REQUESTS_BUFFERED);
+        let channel = endpoint.connect().await.context("connecting with tonic")?;
         Ok(EchoClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX))
     }
+}
+
+impl System for DefaultTonic {
+    type Client = EchoClient<Channel>;
+
+    async fn serve(setup: &Setup) -> Result<SocketAddr> {
+        serve(Server::builder(), setup)
+    }
+
+    async fn connect(server: SocketAddr, setup: &Setup) -> Result<Self::Client> {
+        Ok(EchoClient::new(endpoint(server, setup)?.connect().await.context("connecting with tonic")?))
+    }
+}
+
+fn serve(mut server: Server, setup: &Setup) -> Result<SocketAddr> {
+    tls::prefer_aes_128();
+    let certificate = std::fs::read(&setup.certificates.certificate)?;
+    let key = std::fs::read(&setup.certificates.key)?;
+    let identity = Identity::from_pem(certificate, key);
+    let incoming = TcpIncoming::bind(setup.local)?.with_nodelay(Some(true));
+    let address = incoming.local_addr()?;
+    let service = EchoServer::new(Handler).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let routes = match setup.layers {
+        None => Routes::new(service),
+        Some(Layers::Interceptor) => Routes::new(InterceptedService::new(service, read_metadata)),
+        Some(Layers::Metrics) => {
+            let durations = histogram()?;
+            let layer = MapFutureLayer::new(move |call| record(durations.clone(), call));
+            Routes::new(layer.named_layer(service))
+        }
+        Some(Layers::Spans) => {
+            server = server.trace_fn(new_span);
+            Routes::new(service)
+        }
+        Some(Layers::Everything) => {
+            server = server.trace_fn(new_span);
+            let durations = histogram()?;
+            let layer = MapFutureLayer::new(move |call| record(durations.clone(), call));
+            Routes::new(layer.named_layer(InterceptedService::new(service, read_metadata)))
+        }
+    };
+    let server = server.tls_config(ServerTlsConfig::new().identity(identity))?.add_routes(routes);
+    tokio::spawn(async move {
+        if let Err(error) = server.serve_with_incoming(incoming).await {
+            eprintln!("tonic's server stopped: {error}");
+        }
+    });
+    Ok(address)
+}
+
+fn endpoint(server: SocketAddr, setup: &Setup) -> Result<Endpoint> {
+    tls::prefer_aes_128();
+    let authority = Certificate::from_pem(std::fs::read(&setup.certificates.authority)?);
+    let tls = ClientTlsConfig::new().ca_certificate(authority).domain_name(SERVER_NAME);
+    let mut endpoint = Endpoint::from_shared(format!("https://{server}"))?;
+    if let Some(timeout) = setup.timeout {
+        endpoint = endpoint.timeout(timeout);
+    }
+    Ok(endpoint.tls_config(tls)?.tcp_nodelay(true))
 }
 
 impl Caller for EchoClient<Channel> {

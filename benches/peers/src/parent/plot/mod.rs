@@ -7,6 +7,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 
 use self::bars::{Bar, Group, Panel};
+use super::links::Waits;
 use super::measure::{Measured, Outcome};
 use super::plan::{Cell, Section};
 use super::report::{large, records, size};
@@ -26,6 +27,19 @@ pub(super) fn write(folder: &Path, outcomes: &[Outcome]) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Writes the chart of the emulated links.
+pub(super) fn write_links(folder: &Path, rows: &[Waits]) -> Result<()> {
+    std::fs::create_dir_all(folder).with_context(|| format!("making {}", folder.display()))?;
+    let panel = |row: &Waits| {
+        let bars =
+            row.by_system.iter().map(|(label, value)| Bar { label: (*label).to_owned(), value: *value }).collect();
+        let groups = vec![Group { label: format!("{}, in ms; lower is better", row.task), bars }];
+        Panel { title: row.link.to_string(), groups }
+    };
+    let path = folder.join("links.svg");
+    bars::draw(&path, &Vec::from_iter(rows.iter().map(panel))).with_context(|| format!("drawing {}", path.display()))
 }
 
 /// Returns the ordinary service and the tokens beside rpcnet's best case, if all of them were measured.
