@@ -31,6 +31,9 @@ pub(crate) struct Path {
     /// QUIC's congestion window in bytes.
     #[cfg(not(browser))]
     congestion_window: AtomicU32,
+    /// Whether the peer's windows can grow beyond their first size.
+    #[cfg(not(browser))]
+    pub(crate) has_wide_windows: AtomicBool,
     /// The number of packets received from the peer.
     heard: WrappingCounter,
     /// How often the data of streams has been sent or received. Pings and acknowledgements do not count.

@@ -57,10 +57,13 @@ impl Windows {
 /// one direction, in bytes.
 fn windows(settings: &ConnectionSettings, connection: u32) -> Windows {
     let connection = if settings.is_duplex { CONNECTION_WINDOW_BYTES + REQUESTS_WINDOW_BYTES } else { connection };
+    let connection = settings.connection_window_bytes.unwrap_or(connection);
+    // Four lanes that are not read must leave room for other streams.
+    let widest = (connection / 9 * 2).clamp(STREAM_WINDOW_BYTES, STREAM_WINDOW_BYTES_MAX);
     Windows {
-        connection: settings.connection_window_bytes.unwrap_or(connection).into(),
+        connection: connection.into(),
         stream: settings.stream_window_bytes.unwrap_or(STREAM_WINDOW_BYTES).into(),
-        stream_max: settings.stream_window_bytes.unwrap_or(STREAM_WINDOW_BYTES_MAX).into(),
+        stream_max: settings.stream_window_bytes.unwrap_or(widest).into(),
     }
 }
 

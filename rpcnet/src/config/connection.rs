@@ -8,6 +8,9 @@ use crate::proto::{Compression, LANES_MAX, RESERVED_STREAMS};
 
 /// The congestion control algorithm of a connection. Unless one is set, each path gets the one that suits it.
 ///
+/// Without `with_congestion_controller`, each path gets the better one for its round trip. The `Default` of this type
+/// always selects Cubic.
+///
 /// NewReno is not available: the QUIC library (s2n-quic) does not implement it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]

@@ -45,6 +45,8 @@ pub(crate) struct Host {
     /// The windows of the carriers for requests.
     pub(crate) windows: Windows,
     pub(crate) hello_timeout: Duration,
+    /// Whether the user has chosen how long clients may be silent.
+    pub(crate) tolerates_silence: bool,
     pub(crate) hook_runner: HookRunner,
     /// `None` if the server requires no login.
     pub(crate) login_policy: Option<Arc<LoginPolicy>>,
@@ -82,6 +84,7 @@ impl Host {
             compression: settings.connection.compression,
             windows: Windows::for_requests(&settings.connection),
             hello_timeout: settings.handshake_timeout,
+            tolerates_silence: !settings.connection.tolerated_silence.is_zero(),
         }
     }
 

@@ -140,7 +140,8 @@ impl Hello {
         self.obeys_credit() && self.features & LIMITED_REQUESTS != 0
     }
 
-    /// Announces that a client with calls in flight probes a silent server after their quiet time.
+    /// Announces that a client with calls in flight probes a silent server after their quiet time, and has not asked
+    /// for a silence timeout.
     pub(crate) const fn with_probes(self, probes: bool) -> Self {
         Self { features: self.features | if probes { PROBES } else { 0 }, ..self }
     }

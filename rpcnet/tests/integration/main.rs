@@ -82,6 +82,7 @@ mod server_runtime_shutdown;
 mod shared_runtime;
 mod shutdown;
 mod slow_consumer;
+mod slow_reader_without_credit;
 mod sockets;
 mod spare_threads;
 mod start;

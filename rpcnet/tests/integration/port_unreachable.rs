@@ -75,8 +75,10 @@ async fn server_drops_a_stream_soon_after_the_clients_socket_closes() {
 
 /// Behind a NAT that has forgotten it, such a client shows its new address only with its next keep-alive packet.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn server_keeps_the_stream_of_a_client_that_does_not_probe() {
-    assert!(!server_drops_stream(patient(), Duration::from_secs(5)).await);
+async fn server_keeps_the_stream_of_a_client_that_does_not_probe_or_may_be_silent() {
+    let tolerant = ClientConfig::development().with_silence_timeout(Duration::from_secs(60));
+    let dropped = [patient(), tolerant].map(|client| server_drops_stream(client, Duration::from_secs(5)));
+    assert_eq!(futures::future::join_all(dropped).await, [false; 2]);
 }
 
 #[rpcnet::service]

@@ -104,6 +104,7 @@ class Connection:
         serves = bool(self.session.host.handlers)
         self._control = await self.mux.open()
         self._control.write(wire.CONTROL + wire.hello(0, bytes_max, serves, wire.WANTS_SCHEMAS | wire.OBEYS_CREDIT))
+        await self._control.drain(0)  # TLS may not be ready yet.
         sent_at = monotonic()
         await self.mux.answered()
         on_answer()

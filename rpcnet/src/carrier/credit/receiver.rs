@@ -26,6 +26,8 @@ pub(crate) struct Receiver {
     /// The largest window of a stream whose reader has not shown that it keeps up, and that of one whose reader has.
     first_window: usize,
     window_max: usize,
+    /// The read offset from which on the carrier has certainly moved its first window.
+    moved_at: u64,
     granted_at: Instant,
 }
 
@@ -48,6 +50,7 @@ impl Receiver {
             window: FIRST_CREDIT_BYTES,
             first_window: windows.stream as usize,
             window_max: windows.of_fast_stream(round_trip),
+            moved_at: windows.stream_max / CARRIER_STEPS,
             granted_at: Instant::now(),
         }
     }
@@ -74,9 +77,7 @@ impl Receiver {
         if self.start() + (self.window - step) as u64 >= self.limit {
             // The window of a slow stream would only take memory from the fast ones.
             let is_slow = self.granted_at.elapsed() > SLOW_STEP;
-            // The first step may only have filled the queue of a handler that does not read.
-            let fast_window = if self.read < STEP_BYTES_MAX as u64 { self.first_window } else { self.window_max };
-            self.grant(if is_slow { self.window / 2 } else { fast_window });
+            self.grant(if is_slow { self.window / 2 } else { self.window_max });
         }
     }
 
@@ -115,6 +116,10 @@ impl Receiver {
     }
 
     fn resize(&mut self, wanted: usize) {
+        // Data beyond the carrier's window would stay with its sender. Also, the first bytes may only have filled the
+        // queue of a handler that does not read.
+        let in_first_window = self.first_window.saturating_sub(self.read as usize);
+        let wanted = if self.read < self.moved_at { wanted.min(in_first_window) } else { wanted };
         let promised = self.limit.saturating_sub(self.start()) as usize;
         let beyond_first = |bytes: usize| bytes.saturating_sub(FIRST_CREDIT_BYTES);
         self.window = FIRST_CREDIT_BYTES + self.memory.resize(beyond_first(promised), beyond_first(wanted));
@@ -126,6 +131,9 @@ impl Receiver {
 /// costs the receiver a write.
 const STEPS: usize = 4;
 const STEP_BYTES_MAX: usize = 256 * 1024;
+
+/// A carrier moves a window at least this often while its largest size is read.
+const CARRIER_STEPS: u64 = 8;
 
 /// A stream that takes longer than this for a step is slow.
 const SLOW_STEP: Duration = Duration::from_secs(1);

@@ -92,7 +92,7 @@ async fn only_a_stream_that_is_read_gets_the_window_of_a_long_path() {
     let mut receiver = Receiver::new(&Arc::default(), (4, 0), pool.window(None), WINDOWS, round_trip);
     receiver.on_read(FIRST_CREDIT_BYTES);
     receiver.widen();
-    assert!(receiver.window() <= WINDOW);
+    assert_eq!(receiver.outstanding(), WINDOW - FIRST_CREDIT_BYTES, "the carrier's first window ends there");
     receiver.on_read(WINDOW / 2);
     assert_eq!(receiver.window(), 4 * WINDOW);
 }

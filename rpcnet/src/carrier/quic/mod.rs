@@ -32,7 +32,7 @@ use std::{
     future::pending,
     mem,
     net::{IpAddr, SocketAddr},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
@@ -164,6 +164,7 @@ impl Connection {
 
     pub(super) fn widen_streams(&self) {
         self.query(|received: &mut Received| received.is_wide = true);
+        self.path.has_wide_windows.store(true, Ordering::Relaxed);
     }
 
     pub(super) fn close(&self, code: CloseCode) {

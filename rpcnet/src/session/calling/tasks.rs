@@ -232,7 +232,7 @@ async fn greet(
         .with_slots(true)
         .with_outlooks(true)
         .with_credit(true, false)
-        .with_probes(matches!(settings.probing, Probing::Adaptive { .. }))
+        .with_probes(matches!(settings.probing, Probing::Adaptive { .. }) && settings.tolerated_silence.is_zero())
         .with_duplex(!matches!(settings.direction, Direction::Forward))
         .with_compression(settings.compression);
     let own = if load_reports.is_enabled() { own.with_load_reports() } else { own };

@@ -150,7 +150,9 @@ impl Session {
 
     /// Returns whether the client would soon show up at a new address, if it had one.
     fn expects_probes(&self) -> bool {
-        self.hello.get().is_some_and(Hello::probes) && self.share.usage(Resource::Calls).connection > 0
+        !self.host.tolerates_silence
+            && self.hello.get().is_some_and(Hello::probes)
+            && self.share.usage(Resource::Calls).connection > 0
     }
 
     /// Determines the user of the connection. Returns when the login has expired, or if the hook fails.

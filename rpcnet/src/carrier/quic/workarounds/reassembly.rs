@@ -24,6 +24,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering},
     },
+    time::Duration,
 };
 
 use parking_lot::Mutex;
@@ -45,6 +46,7 @@ use tokio::sync::Notify;
 use super::{
     new_streams::{NewStreams, StreamIds, opens_forbidden, stream_type},
     reserved_addresses,
+    slow_readers::{SlowReaders, append_limit},
 };
 use crate::{carrier::windows::Windows, limits::Accounts};
 
@@ -70,6 +72,7 @@ pub(crate) struct PacketFilter {
 }
 
 /// The state that [`FrameObserver`] sets for [`PacketFilter`]. Both run in the endpoint's task.
+#[derive(Default)]
 struct FilterState {
     /// The id of the connection to close. Set when a connection that has exceeded a limit receives another packet.
     refused: AtomicU64,
@@ -77,6 +80,8 @@ struct FilterState {
     has_limit: AtomicBool,
     /// The number of bytes by which the limits of that packet's bidirectional streams are lowered in addition.
     narrowing: AtomicU32,
+    /// A stream and its limit, which that packet announces in addition.
+    added_limit: Mutex<Option<(u64, u64)>>,
     /// Whether `forbidden` applies to the packet that is being read.
     is_restricted: AtomicBool,
     /// The streams that this packet must not open, and the address of its connection.
@@ -85,9 +90,7 @@ struct FilterState {
 
 /// Returns the observer and the filter for an endpoint. A server has `accounts`.
 pub(in super::super) fn observe(windows: Windows, accounts: Option<Arc<Accounts>>) -> (FrameObserver, PacketFilter) {
-    let (has_limit, narrowing, is_restricted, forbidden) = Default::default();
-    let state =
-        Arc::new(FilterState { refused: AtomicU64::new(u64::MAX), has_limit, narrowing, is_restricted, forbidden });
+    let state = Arc::new(FilterState { refused: AtomicU64::new(u64::MAX), ..FilterState::default() });
     // With small windows, a larger reserve could prevent the peer from sending.
     let reserve = (windows.stream / 2).min(RESET_RESERVE_BYTES) as u32;
     let filter = PacketFilter { state: Arc::clone(&state), accounts: accounts.clone(), reserve };
@@ -135,12 +138,17 @@ impl Subscriber for FrameObserver {
     }
 
     #[inline]
-    fn on_frame_sent(&mut self, received: &mut Received, _: &ConnectionMeta, sent: &events::FrameSent) {
-        if let events::Frame::MaxStreamData { .. } = sent.frame {
-            self.state.has_limit.store(true, Ordering::Relaxed);
-            let narrowing = if received.is_wide { 0 } else { self.windows.stream_max - self.windows.stream };
-            self.state.narrowing.store(narrowing as u32, Ordering::Relaxed);
+    fn on_frame_sent(&mut self, received: &mut Received, meta: &ConnectionMeta, sent: &events::FrameSent) {
+        let narrowing = if received.is_wide { 0 } else { self.windows.stream_max - self.windows.stream };
+        match sent.frame {
+            events::Frame::MaxStreamData { .. } => {}
+            events::Frame::Ping { .. } if narrowing > 0 => {
+                *self.state.added_limit.lock() = received.next_limit(meta.timestamp.duration_since_start());
+            }
+            _ => return,
         }
+        self.state.has_limit.store(true, Ordering::Relaxed);
+        self.state.narrowing.store(narrowing as u32, Ordering::Relaxed);
     }
 
     fn on_packet_skipped(&mut self, received: &mut Received, _: &ConnectionMeta, skipped: &events::PacketSkipped) {
@@ -212,6 +220,9 @@ impl PacketInterceptor for PacketFilter {
                 self.reserve,
                 self.state.narrowing.load(Ordering::Relaxed),
             );
+            if let Some((stream, limit)) = self.state.added_limit.lock().take() {
+                append_limit(payload, stream, limit - u64::from(self.reserve));
+            }
         }
     }
 }
@@ -321,6 +332,7 @@ pub(crate) struct Received {
     packets_received: usize,
     /// Whether bidirectional streams get the whole window that QUIC enforces.
     pub(crate) is_wide: bool,
+    slow_readers: SlowReaders,
     is_refused: bool,
 }
 
@@ -374,6 +386,14 @@ impl Received {
             new.count(&self.next_ids);
         }
         self.add_progress(unread as usize);
+    }
+
+    /// Returns a narrowed stream whose limit is due, and that limit.
+    #[cold]
+    fn next_limit(&mut self, now: Duration) -> Option<(u64, u64)> {
+        let streams = self.streams.iter().filter(|(id, stream)| is_bidirectional(**id) && stream.end > 0);
+        let read = streams.filter_map(|(id, stream)| Some((*id, stream.position()?.0)));
+        self.slow_readers.next(read, now).map(|(id, read)| (id, read + self.windows.stream))
     }
 
     fn add_packet(&mut self) {

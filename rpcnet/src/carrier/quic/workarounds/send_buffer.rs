@@ -5,7 +5,7 @@
 
 use std::{
     pin::Pin,
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     task::{Context, Poll, Waker},
     time::Duration,
 };
@@ -67,7 +67,9 @@ impl SendBuffer {
         loop {
             self.filled = self.unacknowledged(stream);
             let Some(path) = &self.path else { return Poll::Ready(()) };
-            let bytes = (WINDOWS * path.congestion_window()).max(self.bytes_min());
+            let useful =
+                if path.has_wide_windows.load(Ordering::Relaxed) { WINDOWS * path.congestion_window() } else { 0 };
+            let bytes = useful.max(self.bytes_min());
             let is_full = self.filled >= bytes && bytes < self.bytes_max as usize;
             if !is_full || stream.poll_flush(cx).is_ready() {
                 self.pause = None;
