@@ -66,6 +66,15 @@ pub(crate) struct WorkerStats {
     pub(crate) methods: MethodBreakers,
 }
 
+// The released types that contain it are unwind safe. Its locks guard only statistics, and no user code runs under them.
+impl std::panic::RefUnwindSafe for WorkerStats {}
+
+const _: () = {
+    use super::{CallGuard, Candidates, TimedCall, Worker, WorkerTracker};
+    const fn assert_unwind_safe<T: std::panic::UnwindSafe + std::panic::RefUnwindSafe>() {}
+    assert_unwind_safe::<(CallGuard, Candidates, TimedCall, Worker, WorkerTracker)>();
+};
+
 // The fields that every call writes fill the first cache line.
 const _: () =
     assert!(mem::offset_of!(WorkerStats, breaker) == 64, "the fields that every call writes exceed a cache line");
