@@ -81,6 +81,7 @@ chapters! {
     glossary: "glossary.md",
     production: "production.md",
     observability: "observability.md",
+    calling_services: "calling-services.md",
     metrics: "metrics.md",
     configuration: "configuration.md",
     migration: "migration.md",
@@ -106,4 +107,5 @@ chapters! {
     readme_of_rpcnet_cluster: "../../rpcnet-cluster/README.md",
     readme_of_rpcnet_grpc: "../../rpcnet-grpc/README.md",
     readme_of_rpcnet_http: "../../rpcnet-http/README.md",
+    readme_of_rpcnet_opentelemetry: "../../rpcnet-opentelemetry/README.md",
 }

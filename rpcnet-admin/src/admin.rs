@@ -1,7 +1,7 @@
 //! Starts the admin endpoint, and regularly records metrics for the charts of the dashboard.
 
 use std::{
-    fmt, io,
+    env, fmt, io,
     net::{Ipv4Addr, SocketAddr},
     sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
@@ -28,7 +28,7 @@ pub struct Admin {
 /// A builder for [`Admin`]. All settings are optional.
 #[must_use = "the endpoint does nothing until it is started"]
 pub struct AdminBuilder {
-    bind_addr: SocketAddr,
+    bind_addr: Option<SocketAddr>,
     state: State,
 }
 
@@ -50,7 +50,9 @@ pub(crate) struct State {
 
 /// The error returned if an [`Admin`] cannot be started.
 #[derive(Debug, thiserror::Error)]
-#[error("the admin endpoint cannot listen on {address}: {error}")]
+#[error(
+    "the admin endpoint cannot listen on {address}: {error}; choose its address with `with_bind_addr`, or else with {ADDR_VARIABLE}"
+)]
 #[non_exhaustive]
 pub struct StartError {
     /// The address that the endpoint cannot listen on.
@@ -61,7 +63,7 @@ pub struct StartError {
 impl Admin {
     /// Returns a builder.
     pub fn builder() -> AdminBuilder {
-        AdminBuilder { bind_addr: DEFAULT_ADDR, state: State::default() }
+        AdminBuilder { bind_addr: None, state: State::default() }
     }
 
     /// Returns the address that the endpoint listens on.
@@ -71,12 +73,13 @@ impl Admin {
 }
 
 impl AdminBuilder {
-    /// Sets the address to listen on (default: `127.0.0.1:9464`). Port 0 lets the system choose a port.
+    /// Sets the address to listen on (default: the variable `RPCNET_ADMIN_ADDR`, or else `127.0.0.1:9464`).
+    /// Port 0 lets the system choose a port.
     ///
     /// Anyone who can connect can read everything, so restrict access with a firewall if this is not a loopback
     /// address.
     pub fn with_bind_addr(mut self, address: impl Into<SocketAddr>) -> Self {
-        self.bind_addr = address.into();
+        self.bind_addr = Some(address.into());
         self
     }
 
@@ -117,13 +120,17 @@ impl AdminBuilder {
     ///
     /// # Errors
     ///
-    /// Returns an error if the address cannot be bound.
+    /// Returns an error if the address is invalid, or cannot be bound.
     ///
     /// # Panics
     ///
     /// Panics if called outside of a tokio runtime.
     pub async fn start(self) -> Result<Admin, StartError> {
-        let Self { bind_addr: address, mut state } = self;
+        let Self { bind_addr, mut state } = self;
+        let address = bind_addr.map_or_else(
+            || parse_addr(env::var_os(ADDR_VARIABLE).unwrap_or_default().to_string_lossy().as_ref()),
+            Ok,
+        )?;
         state.is_local = address.ip().is_loopback();
         let failed = |error| StartError { address, error };
         let listener = bind(address).await.map_err(failed)?;
@@ -152,6 +159,20 @@ impl State {
         }
         Some(metrics.render())
     }
+}
+
+/// Parses the value of [`ADDR_VARIABLE`]. A port alone is one of loopback.
+fn parse_addr(text: &str) -> Result<SocketAddr, StartError> {
+    let text = text.trim().trim_matches(['"', '\'']);
+    if text.is_empty() {
+        return Ok(DEFAULT_ADDR);
+    }
+    let local =
+        text.strip_prefix("localhost:").unwrap_or(text).parse().map(|port| SocketAddr::new(DEFAULT_ADDR.ip(), port));
+    local.or_else(|_| text.parse()).map_err(|_| {
+        let message = format!("{ADDR_VARIABLE} is {text:?}, which is no port and no address such as 0.0.0.0:9464");
+        StartError { address: DEFAULT_ADDR, error: io::Error::new(io::ErrorKind::InvalidInput, message) }
+    })
 }
 
 /// Binds the address. Waits a while if it is in use, because the previous process may just have handed over its port.
@@ -205,8 +226,26 @@ impl fmt::Debug for AdminBuilder {
 /// The default address, with the port that OpenTelemetry uses for Prometheus.
 const DEFAULT_ADDR: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 9464);
 
+const ADDR_VARIABLE: &str = "RPCNET_ADMIN_ADDR";
+
 const INTERVAL: Duration = Duration::from_secs(2);
 
 const BIND_TIMEOUT: Duration = Duration::from_secs(2);
 
 const HANDOVER_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn variable_has_a_port_or_an_address() {
+        let parsed = |text| parse_addr(text).map(|address| address.to_string()).map_err(|error| error.to_string());
+        for text in ["9465", " 9465\r", "localhost:9465", "\"127.0.0.1:9465\""] {
+            assert_eq!(parsed(text).as_deref(), Ok("127.0.0.1:9465"));
+        }
+        assert_eq!(parsed("[::]:9464").as_deref(), Ok("[::]:9464"));
+        assert_eq!(parsed("").as_deref(), Ok("127.0.0.1:9464"));
+        assert!(parsed("http://host").is_err_and(|error| error.contains("RPCNET_ADMIN_ADDR is \"http://host\"")));
+    }
+}

@@ -9,6 +9,7 @@ pub(crate) const PAGE: &str = concat!(
     include_str!("dashboard/body.html"),
     "<script>",
     include_str!("dashboard/chart.js"),
+    include_str!("dashboard/live.js"),
     include_str!("dashboard/page.js"),
     "</script></html>\n",
 );

@@ -6,7 +6,7 @@
 //! | `/livez` | 200 as long as the process responds |
 //! | `/readyz` | 200 if all servers are ready, else 503 with the reasons. Fails while a server shuts down |
 //! | `/metrics` | all metrics in the text format of Prometheus |
-//! | `/status` | the state of servers and cluster as JSON |
+//! | `/status` | calls in flight, errors, clients, outgoing connections and the cluster as JSON |
 //!
 //! ```
 //! # mod greeting {
@@ -46,13 +46,16 @@
 //! # Security
 //!
 //! The endpoint is read-only, and has neither authentication nor encryption. It listens on 127.0.0.1, unless
-//! [`AdminBuilder::with_bind_addr`] is used. On loopback, it rejects requests for other host names, because web pages
+//! [`AdminBuilder::with_bind_addr`] or `RPCNET_ADMIN_ADDR` is used.
+//! On loopback, it rejects requests for other host names, because web pages
 //! could otherwise use such requests to read the endpoint's data (DNS rebinding). On other addresses, anyone who can
 //! reach the port can read it, including web pages in the browsers of your network: restrict access with a firewall or
 //! a proxy.
 
 mod admin;
 mod dashboard;
+#[cfg(feature = "metrics-0-24")]
+mod earlier_metrics;
 mod histogram;
 mod history;
 mod http;

@@ -22,6 +22,9 @@ impl Metrics {
     ///
     /// Call durations are recorded in histograms with buckets from 10 µs to 100 s.
     ///
+    /// Each version of the crate `metrics` has a recorder of its own. This one is for 0.25, and with the feature
+    /// `metrics-0-24` also for 0.24.
+    ///
     /// # Errors
     ///
     /// Returns an error if the process already has a recorder, or if a thread cannot be started. To use an existing
@@ -32,6 +35,8 @@ impl Metrics {
         let histograms = Arc::<Histograms>::default();
         let recorder = Recorder { others, histograms: Arc::clone(&histograms) };
         metrics::set_global_recorder(recorder).map_err(|error| InstallError(error.to_string()))?;
+        #[cfg(feature = "metrics-0-24")]
+        crate::earlier_metrics::install().map_err(InstallError)?;
         // The exporter's histograms store each value until the metrics are read or `run_upkeep` is called. Regular
         // calls limit the memory use even if nothing reads the metrics.
         let upkeep = handle.clone();

@@ -2,7 +2,10 @@
 
 use std::cmp::Reverse;
 
-use rpcnet::{ConnectionLoad, MethodKind, PeerIdentity, ServerMonitor, ServiceDescriptor};
+use rpcnet::{
+    ConnectionLoad, ConnectionState, ErrorClass, MethodKind, PeerIdentity, ServerMonitor, ServiceDescriptor,
+    monitoring::{ErrorCount, MethodActivity, OutgoingConnection, outgoing_connections},
+};
 use serde_json::{Value, json};
 
 use crate::{admin::State, history::Series, prometheus::total};
@@ -22,6 +25,47 @@ pub(crate) fn status(state: &State) -> Value {
         "servers": state.servers.iter().map(server).collect::<Vec<_>>(),
         "queue": state.metrics.as_ref().map(|metrics| queue(&metrics.render())),
         "cluster": cluster(state),
+        "outgoing": outgoing(),
+    })
+}
+
+/// Returns the connections of this process's clients, starting with the broken ones.
+fn outgoing() -> Vec<Value> {
+    let mut connections = outgoing_connections();
+    connections.sort_by_key(|connection| connection.state.is_connected());
+    let describe = |OutgoingConnection { target, state, last_error, .. }| {
+        let state = match state {
+            ConnectionState::Connected => "connected",
+            ConnectionState::Unauthenticated => "unauthenticated",
+            ConnectionState::Reconnecting(_) => "reconnecting",
+            _ => "disconnected",
+        };
+        let last_error = last_error.map(|(error, age)| {
+            json!({ "kind": error.kind().as_str(), "message": error.to_string(), "age_seconds": age.as_secs_f64() })
+        });
+        json!({ "target": target, "state": state, "last_error": last_error })
+    };
+    connections.into_iter().take(CLIENTS_MAX).map(describe).collect()
+}
+
+fn method(method: &MethodActivity) -> Value {
+    let error = |error: &ErrorCount| {
+        json!({
+            "kind": error.kind.as_str(),
+            "class": error.class.map(ErrorClass::as_str),
+            "count": error.count,
+            "age_seconds": error.age.as_secs_f64(),
+            "dependency": error.dependency,
+        })
+    };
+    let waiting = method.waiting.iter().map(|(wait, calls)| (wait.as_str().to_owned(), (*calls).into()));
+    json!({
+        "name": method.name,
+        "calls": method.calls_in_flight,
+        "oldest_seconds": method.oldest.map(|age| age.as_secs_f64()),
+        "overdue_seconds": method.overdue.map(|time| time.as_secs_f64()),
+        "waiting": waiting.collect::<serde_json::Map<_, _>>(),
+        "errors": method.errors.iter().map(error).collect::<Vec<_>>(),
     })
 }
 
@@ -46,7 +90,9 @@ pub(crate) fn history(state: &State) -> Value {
 fn server(server: &ServerMonitor) -> Value {
     let load = server.load();
     let mut clients = server.connections_with_identities();
-    clients.sort_by_key(|(client, _)| Reverse((client.calls_in_flight, client.memory_for_messages)));
+    clients.sort_by_key(|(client, _)| {
+        Reverse((client.recent_calls + client.calls_in_flight as u64, client.memory_for_messages))
+    });
     clients.truncate(CLIENTS_MAX);
     let client = |(client, identity): &(ConnectionLoad, Option<PeerIdentity>)| {
         json!({
@@ -55,6 +101,10 @@ fn server(server: &ServerMonitor) -> Value {
             "name": identity.as_ref().and_then(|identity| identity.spiffe_id().or_else(|| identity.names().next())),
             "calls": client.calls_in_flight,
             "memory": client.memory_for_messages,
+            "recent_calls": client.recent_calls,
+            "recent_request_bytes": client.recent_request_bytes,
+            "recent_response_bytes": client.recent_response_bytes,
+            "round_trip_seconds": client.round_trip.map(|time| time.as_secs_f64()),
         })
     };
     json!({
@@ -73,6 +123,7 @@ fn server(server: &ServerMonitor) -> Value {
         "max_memory": load.max_memory_for_messages,
         "refusals": server.refusals().map(|(reason, count)| (reason.to_owned(), count.into())).collect::<serde_json::Map<_, _>>(),
         "services": server.services().map(service).collect::<Vec<_>>(),
+        "methods": server.methods().iter().map(method).collect::<Vec<_>>(),
         "clients": clients.iter().map(client).collect::<Vec<_>>(),
     })
 }
@@ -117,5 +168,6 @@ fn cluster(state: &State) -> Value {
     json!({ "local": snapshot.local_node_id, "nodes": nodes.collect::<Vec<_>>() })
 }
 
-/// The maximum number of clients listed in the status. The clients with the highest load are listed first.
+/// The maximum number of clients, and of outgoing connections, listed in the status.
+/// The clients with the highest load are listed first.
 const CLIENTS_MAX: usize = 100;

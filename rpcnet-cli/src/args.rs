@@ -16,6 +16,7 @@ use crate::{
     output::Format,
     probe::Probe,
     schema::Schema,
+    status::Status,
     sync::Synchronize,
 };
 
@@ -35,6 +36,7 @@ pub(crate) struct Args {
 pub(crate) enum Command {
     New(New),
     Probe(Probe),
+    Status(Status),
     List(List),
     Describe(Describe),
     Call(Call),

@@ -20,6 +20,7 @@ mod package_name;
 mod probe;
 mod requests;
 mod schema;
+mod status;
 mod sync;
 mod tensors;
 
@@ -69,6 +70,7 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn Error>> {
                 return Ok(ExitCode::FAILURE);
             }
         }
+        Command::Status(status) => output::print(format, &runtime.block_on(status.run())?)?,
         Command::List(list) => output::print(format, &runtime.block_on(list.run())?)?,
         Command::Call(call) => runtime.block_on(call.run(format))?,
         Command::Completions { shell } => {

@@ -25,7 +25,7 @@ pub fn to_metadata(headers: Vec<(String, Vec<u8>)>, bytes_max: usize) -> Result<
         let value = if is_long_list { members_within(&value, room) } else { value };
         if (1..=room).contains(&value.len()) {
             free = room - value.len();
-            let is_propagated = name.starts_with("trace");
+            let is_propagated = name.starts_with("trace") || name == "baggage";
             // This fails only if the metadata has too many entries.
             let _ = metadata.insert_within(name, value.into(), is_propagated, bytes_max);
         }

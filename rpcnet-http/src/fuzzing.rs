@@ -42,7 +42,9 @@ impl Counter {
         self.0.fetch_add(1, Ordering::Relaxed);
         let context = Context::current();
         let names = context.iter().flat_map(|context| context.metadata().iter().map(|(name, _)| name));
-        assert!(names.into_iter().all(|name| ["authorization", "traceparent", "tracestate"].contains(&name)));
+        assert!(
+            names.into_iter().all(|name| ["authorization", "traceparent", "tracestate", "baggage"].contains(&name))
+        );
     }
 }
 

@@ -171,7 +171,10 @@ impl<C: Channel> GatewayBuilder<C> {
     /// Passes a further header to the server, as metadata with the header's name in lower case. The server must not
     /// trust its value unless a proxy replaces it, because every HTTP client can set the header.
     pub fn with_forwarded_header(mut self, name: &str) -> Self {
-        self.settings.headers.push(name.to_ascii_lowercase());
+        let name = name.to_ascii_lowercase();
+        if !self.settings.headers.contains(&name) {
+            self.settings.headers.push(name);
+        }
         self
     }
 

@@ -46,7 +46,7 @@
 //!
 //! # Requests
 //!
-//! The headers `Authorization`, `traceparent` and `tracestate` become [metadata](rpcnet::Metadata) of the call.
+//! The headers `Authorization`, `traceparent`, `tracestate` and `baggage` become [metadata](rpcnet::Metadata) of the call.
 //! [`GatewayBuilder::with_forwarded_header`] adds other headers. A request without a body calls a method without
 //! arguments. Methods that take a stream of requests cannot be called. If the client closes the connection, the call is
 //! cancelled. Binary data is a list of numbers. Requests may have base64 instead, except in untagged enums.

@@ -41,7 +41,7 @@ impl Default for Settings {
             browsers: BrowserPolicy::default(),
             default_timeout: None,
             response_headers: Vec::new(),
-            headers: ["authorization", "traceparent", "tracestate"].map(str::to_owned).into(),
+            headers: ["authorization", "traceparent", "tracestate", "baggage"].map(str::to_owned).into(),
             is_local: true,
             title: None,
             public_url: None,

@@ -116,6 +116,8 @@ mod limits;
 mod login;
 #[cfg(feature = "metrics")]
 pub mod metrics;
+#[cfg(not(browser))]
+pub mod monitoring;
 pub mod prelude;
 mod proto;
 #[cfg(feature = "reflection")]

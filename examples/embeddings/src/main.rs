@@ -16,10 +16,11 @@ use std::{
 use rpcnet::{Channel, ClientConfig, Server, ServerConfig, Service, ShutdownOutcome, metrics::CallMetrics};
 use rpcnet_admin::{Admin, Metrics};
 use rpcnet_cluster::{ClusterClient, DialInWorkers, metrics::MetricsObserver};
+use rpcnet_opentelemetry::trace_calls;
 #[cfg(unix)]
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::{embedder::EmbedderServer, telemetry::trace_calls};
+use crate::embedder::EmbedderServer;
 
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(25);
 

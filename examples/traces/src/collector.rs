@@ -9,7 +9,7 @@ use std::{
 use axum::{Router, body::Bytes, extract::State, http::StatusCode, routing::post};
 use opentelemetry_proto::tonic::{
     collector::trace::v1::ExportTraceServiceRequest,
-    common::v1::any_value::Value,
+    common::v1::{KeyValue, any_value::Value},
     trace::v1::{ResourceSpans, Span},
 };
 use prost::Message;
@@ -61,14 +61,15 @@ async fn receive(State(received): State<Received>, body: Bytes) -> StatusCode {
 
 /// Returns the name of the program that has sent these spans.
 fn program(spans: &ResourceSpans) -> String {
-    let attributes = spans.resource.iter().flat_map(|resource| &resource.attributes);
-    let name = attributes.filter(|attribute| attribute.key == "service.name").find_map(|attribute| {
-        match attribute.value.as_ref()?.value.as_ref()? {
-            Value::StringValue(name) => Some(name.clone()),
-            _ => None,
-        }
-    });
-    name.unwrap_or_default()
+    spans.resource.as_ref().and_then(|resource| attribute(&resource.attributes, "service.name")).unwrap_or_default()
+}
+
+fn attribute(attributes: &[KeyValue], key: &str) -> Option<String> {
+    match attributes.iter().find(|attribute| attribute.key == key)?.value.as_ref()?.value.as_ref()? {
+        Value::StringValue(text) => Some(text.clone()),
+        Value::IntValue(number) => Some(number.to_string()),
+        _ => None,
+    }
 }
 
 /// Prints a span and all spans below it, and returns their number.
@@ -81,7 +82,9 @@ fn print_below(
     let milliseconds = span.end_time_unix_nano.saturating_sub(span.start_time_unix_nano) as f64 / 1e6;
     let kind = span.kind().as_str_name().trim_start_matches("SPAN_KIND_").to_lowercase();
     let name = format!("{:indent$}{}", "", span.name, indent = 2 * depth);
-    writeln!(out, "{program:<10} {name:<36} {kind:<8} {milliseconds:>6.1} ms")?;
+    let shown = |key| Some(format!(" {key}={}", attribute(&span.attributes, key)?));
+    let attributes: String = ["tenant", "rpcnet.attempt", "rpcnet.worker"].into_iter().filter_map(shown).collect();
+    writeln!(out, "{program:<10} {name:<36} {kind:<8} {milliseconds:>6.1} ms{attributes}")?;
     let mut printed = 1;
     for child in spans.iter().filter(|(_, child)| child.parent_span_id == span.span_id) {
         printed += print_below(spans, child, depth + 1, out)?;

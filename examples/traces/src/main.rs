@@ -5,16 +5,17 @@
 //! OTEL_EXPORTER_OTLP_ENDPOINT=http://localhost:4318 cargo run -p traces
 //! ```
 //!
-//! A customer calls a gateway, which calls two services. Each of them is a process that exports its own spans. By
+//! An axum server calls a service, which calls another one. Each of them is a process that exports its own spans. By
 //! default, this example receives the spans itself and prints them. If `OTEL_EXPORTER_OTLP_ENDPOINT` is set, the spans
 //! are sent to that address, where a collector or another program that supports OTLP, such as Jaeger, receives them.
+//! `examples/traces/run` adds a worker in Python.
 //!
 //! ```text
-//! customer ──> gateway ──> orders ──> stock
-//!                 └────────────────────^
+//! HTTP ──> front ──> orders ──> stock ──> forecast
 //! ```
 
 mod collector;
+mod front;
 mod http;
 mod process;
 mod shop;
@@ -24,8 +25,10 @@ use std::{io::Write, net::SocketAddr};
 
 use collector::Collector;
 use process::Process;
-use shop::ShopClient;
-use tokio::io::AsyncReadExt;
+use tokio::{io::AsyncReadExt, process::Command};
+
+/// The variable that names a program which serves `Forecast`, for the director at the address in its argument.
+const WORKER: &str = "FORECAST_WORKER";
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
@@ -48,11 +51,18 @@ async fn run_all() -> anyhow::Result<()> {
             (format!("http://{}", collector.address), Some(collector))
         }
     };
-    let stock = Process::start("stock", &[], &endpoint).await?;
-    let orders = Process::start("orders", &[stock.address], &endpoint).await?;
-    let gateway = Process::start("gateway", &[orders.address, stock.address], &endpoint).await?;
-    let customer = Process::start("customer", &[gateway.address], &endpoint).await?;
-    for process in [customer, gateway, orders, stock] {
+    let program = async |name, needs: &[SocketAddr]| {
+        Process::start(Command::new(std::env::current_exe()?).arg(name), needs, &endpoint).await
+    };
+    let stock = program("stock", &[]).await?;
+    let forecast = match std::env::var_os(WORKER) {
+        Some(worker) => Some(Process::start(&mut Command::new(worker), &[stock.address], &endpoint).await?),
+        None => None,
+    };
+    let orders = program("orders", &[stock.address]).await?;
+    let front = program("front", &[orders.address]).await?;
+    front::buy(front.address).await?;
+    for process in [front, orders].into_iter().chain(forecast).chain([stock]) {
         process.stop().await?;
     }
     let mut out = std::io::stdout();
@@ -62,18 +72,19 @@ async fn run_all() -> anyhow::Result<()> {
     }
 }
 
-/// Runs one program. The customer ends after its call, and the others run until their standard input is closed.
+/// Runs one program until its standard input is closed. `needs` are the addresses of the services that it calls.
 async fn run(program: &str, needs: &[SocketAddr]) -> anyhow::Result<()> {
     let spans = telemetry::start(program, tracing::Level::ERROR)?;
-    let mut out = std::io::stdout();
-    if let ("customer", &[gateway]) = (program, needs) {
-        let shop = ShopClient::new(shop::connect(gateway).await?);
-        shop.buy("teapot".to_owned()).await?;
-        writeln!(out, "{gateway}")?;
-    } else {
-        let server = shop::serve(program, needs).await?;
-        writeln!(out, "{}", server.local_addr())?;
-        tokio::io::stdin().read_to_end(&mut Vec::new()).await?;
+    let with_address = |server: rpcnet::Server| (server.local_addr(), Some(server));
+    let (address, server) = match (program, needs) {
+        ("front", &[orders]) => (front::serve(orders).await?, None),
+        ("orders", &[stock]) => with_address(shop::orders(stock, std::env::var_os(WORKER).is_some()).await?),
+        ("stock", []) => with_address(shop::stock().await?),
+        _ => anyhow::bail!("unknown program `{program}`: run this example without arguments"),
+    };
+    writeln!(std::io::stdout(), "{address}")?;
+    tokio::io::stdin().read_to_end(&mut Vec::new()).await?;
+    if let Some(server) = server {
         server.shutdown_now().await;
     }
     // This blocks until the spans are exported.

@@ -16,9 +16,8 @@ pub(crate) struct Process {
 
 impl Process {
     /// Starts a program, and waits until it prints the address of its server. `collector` receives its spans.
-    pub(crate) async fn start(program: &str, needs: &[SocketAddr], collector: &str) -> anyhow::Result<Self> {
-        let mut child = Command::new(std::env::current_exe()?)
-            .arg(program)
+    pub(crate) async fn start(command: &mut Command, needs: &[SocketAddr], collector: &str) -> anyhow::Result<Self> {
+        let mut child = command
             .args(needs.iter().map(SocketAddr::to_string))
             .env("OTEL_EXPORTER_OTLP_ENDPOINT", collector)
             .stdin(Stdio::piped())
@@ -27,7 +26,7 @@ impl Process {
             .spawn()?;
         let stdout = child.stdout.take().context("the output of the program is not piped")?;
         let line = BufReader::new(stdout).lines().next_line().await?;
-        let address = line.with_context(|| format!("`{program}` did not start"))?.parse()?;
+        let address = line.with_context(|| format!("{:?} did not start", command.as_std()))?.parse()?;
         Ok(Self { child, address })
     }
 

@@ -1,20 +1,14 @@
-//! The programs of the shop: a gateway, and two services that it needs.
+//! The services of the shop. `orders` calls `stock`, which is also the director of a forecast in Python.
 
 use std::{net::SocketAddr, time::Duration};
 
-use rpcnet::{
-    Channel, Client, ClientConfig, HandlerError, InterceptedChannel, Server, ServerConfig, interceptors::TraceCalls,
-};
+use opentelemetry::baggage::BaggageExt;
+use rpcnet::{AnyChannel, Channel, Client, ClientConfig, HandlerError, Server, ServerConfig, Service};
+use rpcnet_cluster::{ClusterClient, DialInWorkers};
+use rpcnet_opentelemetry::trace_calls;
 use tokio::time::sleep;
-use tracing::{Instrument, info_span};
-
-use crate::telemetry::trace_calls;
-
-/// The gateway's service.
-#[rpcnet::service]
-pub(crate) trait Shop {
-    async fn buy(&self, item: String) -> Result<u64, HandlerError>;
-}
+use tracing::{Instrument, Span, info_span};
+use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 #[rpcnet::service]
 pub(crate) trait Orders {
@@ -24,39 +18,28 @@ pub(crate) trait Orders {
 
 #[rpcnet::service]
 pub(crate) trait Stock {
-    /// Returns how many pieces are left.
-    #[rpc(idempotent)]
-    async fn count(&self, item: String) -> u32;
-
     async fn reserve(&self, item: String);
 }
 
-/// A connection whose calls are traced.
-type Traced = InterceptedChannel<Client, TraceCalls>;
-
-struct Gateway {
-    orders: OrdersClient<Traced>,
-    stock: StockClient<Traced>,
-}
-
-impl Shop for Gateway {
-    async fn buy(&self, item: String) -> Result<u64, HandlerError> {
-        match self.stock.count(item.clone()).await? {
-            0 => Err(HandlerError::conflict("sold out")),
-            _ => Ok(self.orders.place(item).await?),
-        }
-    }
+#[rpcnet::service]
+pub(crate) trait Forecast {
+    /// Returns the days until an item arrives.
+    #[rpc(idempotent, timeout = "60s")]
+    async fn days(&self, item: String) -> u32;
 }
 
 struct MyOrders {
-    stock: StockClient<Traced>,
+    stock: StockClient<AnyChannel>,
+    /// `None` if the example runs without Python.
+    forecast: Option<ForecastClient<AnyChannel>>,
 }
 
 impl Orders for MyOrders {
     async fn place(&self, item: String) -> Result<u64, HandlerError> {
-        self.stock.reserve(item).await?;
-        // Spans that the handler creates belong to the trace of the call.
-        sleep(Duration::from_millis(5)).instrument(info_span!("write to the database")).await;
+        self.stock.reserve(item.clone()).await?;
+        if let Some(forecast) = &self.forecast {
+            forecast.days(item).await?;
+        }
         Ok(1)
     }
 }
@@ -64,33 +47,35 @@ impl Orders for MyOrders {
 struct MyStock;
 
 impl Stock for MyStock {
-    async fn count(&self, _item: String) -> u32 {
-        3
-    }
-
     async fn reserve(&self, _item: String) {
-        sleep(Duration::from_millis(2)).await;
+        // The baggage of the HTTP request has come along, and the handler's spans belong to its trace.
+        let tenant = Span::current().context().baggage().get("tenant").map(ToString::to_string);
+        sleep(Duration::from_millis(2)).instrument(info_span!("write to the database", tenant)).await;
     }
 }
 
 /// Connects to a server. Calls over the connection are traced.
-pub(crate) async fn connect(server: SocketAddr) -> anyhow::Result<Traced> {
-    Ok(Client::connect(server, ClientConfig::development().build()?).await?.with_interceptor(trace_calls()))
+pub(crate) async fn connect(server: SocketAddr) -> anyhow::Result<AnyChannel> {
+    let connection = Client::connect(server, ClientConfig::development().build()?).await?;
+    Ok(AnyChannel::new(connection.with_interceptor(trace_calls())))
 }
 
-/// Starts the server of a program. `needs` are the addresses of the services that it calls.
-pub(crate) async fn serve(program: &str, needs: &[SocketAddr]) -> anyhow::Result<Server> {
-    let server = Server::builder(ServerConfig::development().build()?).interceptor(trace_calls());
-    let server = match (program, needs) {
-        ("gateway", &[orders, stock]) => {
-            let (orders, stock) = (OrdersClient::new(connect(orders).await?), StockClient::new(connect(stock).await?));
-            server.service(ShopServer::new(Gateway { orders, stock }))
-        }
-        ("orders", &[stock]) => {
-            server.service(OrdersServer::new(MyOrders { stock: StockClient::new(connect(stock).await?) }))
-        }
-        ("stock", []) => server.service(StockServer::new(MyStock)),
-        _ => anyhow::bail!("unknown program `{program}`: run this example without arguments"),
-    };
-    Ok(server.start().await?)
+pub(crate) async fn orders(stock: SocketAddr, has_forecast: bool) -> anyhow::Result<Server> {
+    let stock = connect(stock).await?;
+    let forecast = has_forecast.then(|| ForecastClient::new(stock.clone()));
+    let builder = Server::builder(ServerConfig::development().build()?).interceptor(trace_calls());
+    Ok(builder.service(OrdersServer::new(MyOrders { stock: StockClient::new(stock), forecast })).start().await?)
+}
+
+pub(crate) async fn stock() -> anyhow::Result<Server> {
+    // Any process on this machine may be a worker. On a network, check `worker.identity`.
+    let workers = DialInWorkers::new(|worker| Ok(worker.tags.clone()));
+    let config = ServerConfig::development().with_tcp_fallback(true).with_calls_to_clients(true).build()?;
+    let builder = Server::builder(config).service(workers.service()).reflection();
+    let cluster = ClusterClient::new(workers, ClientConfig::development().with_wait_for_ready(true).build()?);
+    let forecast = ForecastServer::forward(cluster.channel("").with_attempt_interceptor(trace_calls()));
+    let stock = StockServer::new(MyStock);
+    let builder =
+        builder.service(stock.with_interceptor(trace_calls())).service(forecast.with_interceptor(trace_calls()));
+    Ok(builder.start().await?)
 }

@@ -38,10 +38,11 @@ function showHeader({ name, ready, reasons, servers, queue }) {
   byId("name").textContent = name || "rpcnet";
   document.title = (name ? name + " · " : "") + "rpcnet";
   const pill = byId("ready");
-  pill.textContent = ready ? "Ready" : "Not ready";
-  pill.className = "pill " + (ready ? "good" : "bad");
+  const problems = liveView.problemsOf(data.status);
+  pill.textContent = !ready ? "Not ready" : problems.length ? "Ready, with problems" : "Ready";
+  pill.className = "pill " + (ready && !problems.length ? "good" : "bad");
   byId("about").textContent = servers.map(server => `${server.address} · up ${format.duration(server.uptime_seconds)}`).join("   ");
-  const notices = reasons.map(({ component, reason }) => `${component}: ${reason}`);
+  const notices = reasons.map(({ component, reason }) => `${component}: ${reason}`).concat(problems);
   const stuck = sum(servers.map(server => server.stuck_slots ?? 0));
   if (stuck) notices.push(`Stuck slots: ${stuck}. The log names the handlers.`);
   if (queue?.stuck_slots) notices.push(`Stuck slots of workers: ${queue.stuck_slots}. Their logs name the handlers.`);
@@ -170,8 +171,7 @@ function showCluster({ cluster }) {
 
 function showServers({ servers }) {
   const cards = servers.flatMap(server => {
-    const clients = server.clients.slice(0, 8).map(client => element("tr", {}, element("td", { title: client.address }, client.name ?? client.address),
-      element("td", { class: "n" }, client.carrier), element("td", { class: "n" }, client.calls), element("td", { class: "n" }, format.bytes(client.memory))));
+    const clients = server.clients.slice(0, 8);
     const refusals = Object.entries(server.refusals).filter(([, count]) => count).map(([reason, count]) =>
       element("tr", {}, element("td", {}, reason.replaceAll("_", " ")), element("td", { class: "n" }, format.count(count))));
     const table = (head, rows) => element("table", {},
@@ -180,7 +180,7 @@ function showServers({ servers }) {
     const more = server.connections > clients.length ? `the busiest ${clients.length} of ${server.connections}` : "";
     return [
       element("div", { class: "card" }, element("div", { class: "row" }, element("h2", {}, "Clients" + where), element("span", { class: "dim" }, more)),
-        table(["Client", "Carrier", "Calls in progress", "Memory"], clients)),
+        liveView.clientsTable(clients)),
       element("div", { class: "card" },
         element("div", { class: "row" }, element("h2", {}, "Refused calls and connections" + where), element("span", { class: "dim" }, refusals.length ? "" : "none")),
         refusals.length ? table(["Reason", "Since the start"], refusals) : null),
@@ -202,6 +202,7 @@ function show() {
     };
   }
   for (const part of [showHeader, showTiles, showMethods, showCluster, showServers]) part(data.status);
+  byId("live").replaceChildren(...liveView.cards(data.status));
   showCharts();
 }
 

@@ -9,6 +9,7 @@ mod role;
 
 use std::{
     error::Error,
+    fs,
     path::{Path, PathBuf},
 };
 
@@ -54,6 +55,10 @@ pub(crate) struct Cert {
     #[arg(value_parser = |text: &str| Value::from_variable(text).path())]
     dir: PathBuf,
 
+    /// Port on which the settings make a server or a worker listen [default: 7443]
+    #[arg(long)]
+    port: Option<u16>,
+
     /// Days until the certificates expire
     #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(u16).range(1..))]
     days: u16,
@@ -65,6 +70,7 @@ struct Request<'a> {
     names: Vec<Name>,
     /// The start of the file names.
     stem: &'a str,
+    port: Option<u16>,
 }
 
 impl Cert {
@@ -87,6 +93,7 @@ impl Cert {
         let certificates = issued.collect::<Result<_, _>>()?;
         output::print_warnings(authority.warnings(wanted_expiry))?;
         output::print_warnings(requests.iter().filter_map(|request| request.role.warning(&request.names)))?;
+        output::print_warnings(requests.iter().filter_map(|request| request.port_warning(&self.dir)))?;
         let written = files.write(&self.dir)?;
         let authority = AuthorityReport { paths, is_new, expires: authority.expiry().date().to_string() };
         Ok(Report { authority, certificates, written })
@@ -97,7 +104,7 @@ impl Cert {
         for (role, list) in [(Role::Server, &self.server), (Role::Client, &self.client), (Role::Worker, &self.worker)] {
             let Some(list) = list else { continue };
             let names = role.parse_names(list).map_err(|reason| format!("--{}: {reason}", role.name()))?;
-            requests.push(Request { role, names, stem: self.name.as_deref().unwrap_or(role.name()) });
+            requests.push(Request { role, names, stem: self.name.as_deref().unwrap_or(role.name()), port: self.port });
         }
         if self.name.is_some() && requests.len() > 1 {
             return Err("--name is for one certificate: run the command once for each".to_owned());
@@ -107,6 +114,27 @@ impl Cert {
 }
 
 impl Request<'_> {
+    /// Returns a warning if `--port` has no effect, or if another server on this machine has the default port.
+    fn port_warning(&self, folder: &Path) -> Option<String> {
+        let own = folder.join(format!("{}.toml", self.stem));
+        if !self.role.serves() {
+            return None;
+        }
+        if own.exists() {
+            return self.port.map(|_| format!("`{}` exists, and keeps its port: edit its `bind_addr`", own.display()));
+        }
+        // Servers with other names may run on other hosts.
+        if self.port.is_some() || !self.names.iter().all(Name::is_loopback) {
+            return None;
+        }
+        let line = role::bind_line(&self.names, role::PORT);
+        let files = fs::read_dir(folder).ok()?.flatten().map(|entry| entry.path());
+        let settings = files.filter(|path| path.extension().is_some_and(|extension| extension == "toml"));
+        let other = settings.filter(|path| fs::read_to_string(path).is_ok_and(|text| text.contains(&line))).min()?;
+        let (own, other) = (own.display(), other.display());
+        Some(format!("`{own}` has the same port as `{other}`: to run both, edit its `bind_addr`, as --port would"))
+    }
+
     /// Issues the certificate, and adds it to `files` with its key and settings.
     fn issue(
         &self,
@@ -119,7 +147,7 @@ impl Request<'_> {
         files.add_pair(&paths, authority.issue(self.role, &self.names, expiry)?)?;
         let settings = folder.join(format!("{}.toml", self.stem));
         // A renewed certificate keeps its settings, which the user may have edited.
-        files.add_if_missing(&settings, self.role.settings(self.stem, &self.names));
+        files.add_if_missing(&settings, self.role.settings(self.stem, &self.names, self.port.unwrap_or(role::PORT)));
         let names = self.names.iter().map(Name::to_string).collect();
         Ok(CertificateReport { role: self.role, names, expires: expiry.date().to_string(), paths, settings })
     }

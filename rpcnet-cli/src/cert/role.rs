@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::names::{self, Name};
 
 /// The port of a new project.
-const PORT: u16 = 7443;
+pub(super) const PORT: u16 = 7443;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -67,11 +67,11 @@ impl Role {
     }
 
     /// Returns a settings file for mutual TLS, which lies beside the certificate.
-    pub(super) fn settings(self, stem: &str, names: &[Name]) -> String {
+    pub(super) fn settings(self, stem: &str, names: &[Name], port: u16) -> String {
         let identity = format!("cert = \"{stem}.pem\"\nkey = \"{stem}-key.pem\"\n");
         let mut text = "# Set RPCNET_CONFIG to the path of this file. Its paths start at its folder.\n".to_owned();
         if self.serves() {
-            text += &format!("\n[server]\nbind_addr = \"{}:{PORT}\"\n{identity}", bind_host(names));
+            text += &format!("\n[server]\n{}\n{identity}", bind_line(names, port));
             text += "client_ca_cert = \"ca.pem\" # without this line, clients need no certificate\n";
             text += "tcp_fallback = true # for Python, Node and networks without UDP; needs the feature `tcp`\n";
         }
@@ -80,6 +80,11 @@ impl Role {
         }
         text
     }
+}
+
+/// Returns the line of the settings with the address on which a server listens.
+pub(super) fn bind_line(names: &[Name], port: u16) -> String {
+    format!("bind_addr = \"{}:{port}\"", bind_host(names))
 }
 
 /// Returns the address on which a server with these names listens.

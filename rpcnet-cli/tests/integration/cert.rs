@@ -249,3 +249,13 @@ fn the_key_selects_one_of_several_authorities() -> TestResult {
     fs::write(folder.path("ca.pem"), [fs::read(old.path("ca.pem"))?, fs::read(folder.path("ca.pem"))?].concat())?;
     folder.cert(&["--client", "ada"]).map(drop)
 }
+
+#[test]
+fn second_server_gets_its_own_port_or_a_warning() -> TestResult {
+    let folder = Folder::new()?;
+    assert!(!folder.cert(&["--server", "localhost", "--name", "stock"])?.contains("warning"));
+    assert!(!folder.cert(&["--worker", "localhost", "--name", "shop", "--port", "7444"])?.contains("warning"));
+    assert!(fs::read_to_string(folder.path("shop.toml"))?.contains(r#"bind_addr = "127.0.0.1:7444""#));
+    assert!(folder.cert(&["--server", "localhost", "--name", "mail"])?.contains("has the same port as"));
+    Ok(())
+}

@@ -241,11 +241,16 @@ impl Connector {
     }
 
     fn with_missing_methods(&self, connection: Arc<Connection>) -> WorkerConnection {
+        connection.set_worker(self.endpoint.id.text());
         WorkerConnection { connection, missing: Arc::clone(&self.missing) }
     }
 }
 
 impl Owner for Connector {
+    fn target(&self) -> String {
+        format!("{} ({})", self.endpoint.id, self.endpoint.target)
+    }
+
     async fn pause(&mut self, pause: Pause, history: History) {
         if !self.is_unverified(history) {
             let _ = timeout(pause.idle, self.retry_now.notified()).await;

@@ -21,7 +21,7 @@ use bytes::Bytes;
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 
-use super::{ClientMemory, ConnectionData, HttpRequest, Metadata, PeerIdentity, User, debug_fields};
+use super::{ClientMemory, ConnectionData, HttpRequest, Metadata, PeerIdentity, User, cause::Cause, debug_fields};
 use crate::{
     RpcError,
     lifecycle::Lifecycle,
@@ -92,6 +92,8 @@ struct Inner {
     slot: OnceLock<WeakSlot>,
     /// Replaces the user of the connection, if the call has a login of its own.
     own_user: OnceLock<Box<User>>,
+    /// `None` until the handler, or a call that it has made, fails.
+    cause: Mutex<Option<Box<Cause>>>,
 }
 
 /// The end of a handler's wait for its first poll.
@@ -178,6 +180,7 @@ impl Inner {
         self.start.take();
         self.slot.take();
         self.own_user.take();
+        *self.cause.get_mut() = None;
     }
 }
 
@@ -420,6 +423,7 @@ impl Context {
             start: OnceLock::new(),
             slot: OnceLock::new(),
             own_user: OnceLock::new(),
+            cause: Mutex::new(None),
         };
         Self { inner: Arc::new(inner), changed_metadata: None }
     }
@@ -441,6 +445,18 @@ impl Context {
     /// Returns whether the call has arrived on `connection`.
     pub(crate) fn is_from<C>(&self, connection: &Arc<C>) -> bool {
         self.inner.origin.connection.as_ref().is_some_and(|own| ptr::addr_eq(own.as_ptr(), Arc::as_ptr(connection)))
+    }
+
+    pub(crate) fn cause(&self) -> Cause {
+        self.inner.cause.lock().as_deref().cloned().unwrap_or_default()
+    }
+
+    /// Changes the cause of the current handler's failure. Does nothing outside of a handler.
+    pub(super) fn change_current_cause(change: impl FnOnce(&mut Cause)) {
+        // This fails if the thread is exiting.
+        if let Ok(Some(context)) = CURRENT.try_with(|current| current.borrow().clone()) {
+            change(context.inner.cause.lock().get_or_insert_default());
+        }
     }
 
     /// Returns the call's slot. Empty until it has one.
@@ -650,6 +666,10 @@ impl ReusableContext {
     /// Runs `scope` in this context, without changing its reference count.
     pub(crate) fn enter<T>(&mut self, scope: impl FnOnce() -> T) -> T {
         enter(&mut self.context, scope)
+    }
+
+    pub(crate) fn last(&self) -> Option<&Context> {
+        self.context.as_ref()
     }
 
     /// Returns the context for a handler that continues in a task.

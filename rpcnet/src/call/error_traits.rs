@@ -42,11 +42,22 @@ use crate::proto::ErrorClass;
 pub trait ClassifiedError {
     /// Returns the class of this error.
     fn class(&self) -> ErrorClass;
+
+    /// Returns the text that describes this error in the server's spans and logs.
+    ///
+    /// By default, they have only the name of the type and its variant, because fields may contain personal data.
+    fn text_for_logs(&self) -> Option<String> {
+        None
+    }
 }
 
 impl<E: ClassifiedError + ?Sized> ClassifiedError for Box<E> {
     fn class(&self) -> ErrorClass {
         E::class(self)
+    }
+
+    fn text_for_logs(&self) -> Option<String> {
+        E::text_for_logs(self)
     }
 }
 
@@ -54,7 +65,7 @@ impl<E: ClassifiedError + ?Sized> ClassifiedError for Box<E> {
 struct ErrorTraits<E> {
     display: Option<fn(&E) -> &dyn Display>,
     error: Option<fn(&E) -> &dyn Error>,
-    class: Option<fn(&E) -> ErrorClass>,
+    class: Option<fn(&E) -> &dyn ClassifiedError>,
 }
 
 /// An [`ErrorTraits<E>`] for each registered `E`.
@@ -79,7 +90,12 @@ pub(crate) fn source<E: 'static>(error: &E) -> Option<&(dyn Error + 'static)> {
 
 /// Returns the class of an error if its [`ClassifiedError`] implementation is registered.
 pub(crate) fn class<E: 'static>(error: &E) -> Option<ErrorClass> {
-    registered::<E, _>(|traits| traits.class).map(|class| class(error))
+    registered::<E, _>(|traits| traits.class).map(|classified| classified(error).class())
+}
+
+/// Returns the text for logs, if the error's [`ClassifiedError`] implementation is registered and has one.
+pub(super) fn log_text<E: 'static>(error: &E) -> Option<String> {
+    registered::<E, _>(|traits| traits.class).and_then(|classified| classified(error).text_for_logs())
 }
 
 /// Detects whether the concrete type `E` implements `Display`, `Error` and [`ClassifiedError`].
@@ -101,8 +117,8 @@ impl<E: Error + 'static> Implemented<E> {
 }
 
 impl<E: ClassifiedError + 'static> Implemented<E> {
-    /// The function that returns the class.
-    pub const CLASS: Option<fn(&E) -> ErrorClass> = Some(E::class);
+    /// The conversion to `dyn ClassifiedError`.
+    pub const CLASS: Option<fn(&E) -> &dyn ClassifiedError> = Some(|error| error);
 }
 
 /// Provides the constants of [`Implemented`] for types that do not implement the traits.
@@ -113,7 +129,7 @@ pub trait NotImplemented<E: 'static> {
     /// `None`, because `E` does not implement `Error`.
     const ERROR: Option<fn(&E) -> &dyn Error> = None;
     /// `None`, because `E` does not implement [`ClassifiedError`].
-    const CLASS: Option<fn(&E) -> ErrorClass> = None;
+    const CLASS: Option<fn(&E) -> &dyn ClassifiedError> = None;
 }
 
 impl<E: 'static> NotImplemented<E> for Implemented<E> {}
@@ -123,7 +139,7 @@ impl<E: 'static> NotImplemented<E> for Implemented<E> {}
 pub fn register<E: 'static>(
     display: Option<fn(&E) -> &dyn Display>,
     error: Option<fn(&E) -> &dyn Error>,
-    class: Option<fn(&E) -> ErrorClass>,
+    class: Option<fn(&E) -> &dyn ClassifiedError>,
 ) {
     REGISTERED.write().insert(TypeId::of::<E>(), Box::new(ErrorTraits { display, error, class }));
 }

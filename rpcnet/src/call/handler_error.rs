@@ -8,9 +8,8 @@ use std::{
 };
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use tracing::Level;
 
-use super::{Context, error_traits::ClassifiedError};
+use super::{Context, cause::Cause, error_traits::ClassifiedError};
 use crate::{ErrorKind, RpcError, input::peer_text::printable, proto::ErrorClass, timing::log_limit::LogLimit};
 
 /// An error of a handler with a [class](ErrorClass) and a message, to which `?` converts any other error.
@@ -163,8 +162,9 @@ impl ErrorMessage {
 
 impl Serialize for ErrorMessage {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if let Some(cause) = &self.cause {
-            log(cause);
+        match &self.cause {
+            Some(cause) => report(cause),
+            None => Cause::set_message(printable(&self.text)),
         }
         serializer.serialize_str(&self.text)
     }
@@ -190,13 +190,16 @@ impl fmt::Debug for ErrorMessage {
     }
 }
 
-/// Logs an unexpected error. Each method has a limit of its own, so that a frequent error hides no others.
+/// Makes an unexpected error the cause of the current call, and logs it.
 #[cold]
-fn log(cause: &str) {
+fn report(cause: &Arc<str>) {
     static LOG: LogLimit = LogLimit::new();
-    let method = Context::current().map_or("a task", |context| context.method());
-    if let Some(suppressed) = LOG.next_change(Level::ERROR, method) {
-        tracing::error!(suppressed, "{method} failed: {cause}");
+    Cause::set_unexpected(cause);
+    let context = Context::current();
+    let method = context.as_ref().map_or("a task", Context::method);
+    if let Some(suppressed) = LOG.next_error(method, cause) {
+        let dependency = context.and_then(|context| context.cause().dependency);
+        tracing::error!(suppressed, dependency = dependency.as_deref(), "{method} failed: {cause}");
     }
 }
 

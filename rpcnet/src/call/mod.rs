@@ -5,11 +5,13 @@
 //! properties of the call for the handler, and a [`Reply`] ends the call.
 
 mod budget;
+pub(crate) mod cause;
 mod connection_data;
 mod context;
 pub(crate) mod credentials;
 mod debug;
 mod decoded;
+mod error_name;
 pub(crate) mod error_traits;
 mod failed_attempts;
 mod handler_error;
@@ -56,7 +58,9 @@ pub(crate) use method::{MethodMap, method_id};
 pub use outcome::{CallError, CallResult, MethodResult};
 pub(crate) use outgoing::Encode;
 pub use outgoing::{AnyRequest, Raw, StreamingCall, UnaryCall};
-pub(crate) use outgoing::{Callee, TIMEOUT_MAX, deadline_exceeded, expired_in_interceptor, expired_unsent};
+pub(crate) use outgoing::{
+    AttemptCount, Callee, TIMEOUT_MAX, deadline_exceeded, expired_in_interceptor, expired_unsent,
+};
 pub use peer_identity::PeerIdentity;
 pub(crate) use peer_identity::{is_pattern, is_uri};
 pub(crate) use queue::{Closed, MessageQueue, Part, Recipient, Shortcut};

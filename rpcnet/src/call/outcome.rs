@@ -86,6 +86,8 @@ impl<E> From<RpcError> for CallError<E> {
     }
 }
 
+pub(super) const TYPED_ERROR_PREFIX: &str = "the handler returned an error: ";
+
 /// Formats an application error with its `Display`, or with `Debug` if it has none.
 ///
 /// The `Display` implementation is registered when a client in this process first receives an error of this type from a
@@ -94,7 +96,7 @@ impl<E: fmt::Debug + 'static> fmt::Display for CallError<E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Application(error) => {
-                f.write_str("the handler returned an error: ")?;
+                f.write_str(TYPED_ERROR_PREFIX)?;
                 error_traits::format(error, f)
             }
             Self::Rpc(error) => error.fmt(f),

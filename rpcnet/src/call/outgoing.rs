@@ -3,7 +3,7 @@
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU32, Ordering},
     },
     time::Duration,
 };
@@ -41,6 +41,7 @@ pub struct UnaryCall {
     pub(crate) encoding: Encoding,
     /// The interceptors that run around each attempt.
     pub(crate) interceptors: Option<Arc<AttemptInterceptors>>,
+    pub(crate) intercepted_attempts: AttemptCount,
     pub(crate) idempotent: bool,
     /// The id of the user, if a director forwards the call.
     pub(crate) forwarded_user: Option<Arc<str>>,
@@ -54,6 +55,23 @@ pub(crate) struct Flag(AtomicBool);
 impl Clone for Flag {
     fn clone(&self) -> Self {
         Self(AtomicBool::new(self.0.load(Ordering::Relaxed)))
+    }
+}
+
+/// The number of attempts that the interceptors of a call have seen.
+#[derive(Debug, Default)]
+pub(crate) struct AttemptCount(AtomicU32);
+
+impl AttemptCount {
+    /// Counts an attempt, and returns its number, starting with 1.
+    pub(crate) fn next(&self) -> u32 {
+        self.0.fetch_add(1, Ordering::Relaxed).saturating_add(1)
+    }
+}
+
+impl Clone for AttemptCount {
+    fn clone(&self) -> Self {
+        Self(AtomicU32::new(self.0.load(Ordering::Relaxed)))
     }
 }
 
@@ -71,6 +89,7 @@ pub struct StreamingCall {
     pub(crate) encoding: Encoding,
     /// The interceptors that run around each attempt.
     pub(crate) interceptors: Option<Arc<AttemptInterceptors>>,
+    pub(crate) intercepted_attempts: AttemptCount,
     pub(crate) messages: CountedMessages,
     /// Stores the metadata of the response for the caller.
     pub(crate) response_metadata: Option<CapturedMetadata>,
@@ -191,6 +210,7 @@ impl UnaryCall {
             metadata,
             encoding,
             interceptors: None,
+            intercepted_attempts: AttemptCount::default(),
             idempotent: method.is_some_and(Method::is_idempotent),
             forwarded_user: None,
             waits_for_memory: Flag::default(),
@@ -284,6 +304,7 @@ impl StreamingCall {
             metadata,
             encoding,
             interceptors: None,
+            intercepted_attempts: AttemptCount::default(),
             messages: CountedMessages::default(),
             response_metadata: None,
             deadline,

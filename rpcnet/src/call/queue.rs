@@ -313,6 +313,13 @@ impl MessageQueue {
         self.state.lock().writer_wait != WriterWait::None
     }
 
+    /// Returns whether the writer waits for memory, although its reader would take an item.
+    pub(crate) fn waits_for_budget(&self) -> bool {
+        let state = self.state.lock();
+        let has_demand = state.budget.as_ref().is_some_and(|budget| !budget.waits_for_reader(&state.backlog()));
+        state.writer_wait == WriterWait::Reader && has_demand
+    }
+
     /// Returns whether the reader has messages to take, or no more will come.
     pub(crate) fn is_up_to_reader(&self) -> bool {
         let state = self.state.lock();

@@ -174,6 +174,9 @@ pub trait WireOutcome: MethodResult + Declared<Returned = Self, Result = Self> {
         limits: ResponseLimits,
     ) -> Result<Self::Ok, RpcError>;
 
+    /// Lets the current handler's spans name an error that it has received.
+    fn note_received_error(error: &Self::Error);
+
     /// Decodes the application's error.
     fn decode_error(body: &[u8], limits: ResponseLimits) -> Result<Self::Error, RpcError>;
 }
@@ -209,6 +212,8 @@ impl<T: Payload, E: Payload + 'static> WireOutcome for Result<T, E> {
     }
 
     fn error_reply(error: E, encoding: Encoding) -> Reply {
+        // Encoding a `HandlerError` replaces this with its message.
+        super::cause::Cause::set_message(super::error_name::describe(&error));
         // Interceptors see the encoded error, and can pass it on to other peers.
         let encoding = if encoding == Encoding::Rows { Encoding::MessagePack } else { encoding };
         Reply::encode(Status::Application(error_traits::class(&error)), &error, encoding)
@@ -216,6 +221,10 @@ impl<T: Payload, E: Payload + 'static> WireOutcome for Result<T, E> {
 
     fn decode_value(message: Cursor<'_>, lists: &mut ReceivedLists, limits: ResponseLimits) -> Result<T, RpcError> {
         codec::decode_response(message, lists, limits)
+    }
+
+    fn note_received_error(error: &E) {
+        super::cause::Cause::set_received_error(|| super::error_name::describe(error));
     }
 
     fn decode_error(body: &[u8], limits: ResponseLimits) -> Result<E, RpcError> {

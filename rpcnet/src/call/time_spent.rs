@@ -13,7 +13,7 @@ use std::{
 
 use bytes::Bytes;
 
-use super::{Context, StreamingCall, Timeline, UnaryCall};
+use super::{Context, StreamingCall, Timeline, UnaryCall, cause::Cause};
 use crate::{
     ErrorKind, RpcError,
     sys::runtime::{Instant, Sleep, sleep_until},
@@ -150,6 +150,7 @@ fn report_dropped(call: &impl CallInFlight, stopped: Option<&Stopped>) {
     let _ = REPORT.try_with(|report| {
         if let Some(report) = &mut *report.borrow_mut() {
             report.add(call, stopped);
+            Cause::set_awaited_call(call.properties().0);
         }
     });
 }

@@ -192,6 +192,10 @@ impl Link for Connection {
     fn unread_bytes(&self) -> usize {
         by_carrier!(self, connection => connection.unread_bytes())
     }
+
+    fn round_trip(&self) -> Option<std::time::Duration> {
+        Some(self.path().smoothed_rtt()).filter(|round_trip| !round_trip.is_zero())
+    }
 }
 
 impl Acceptor {

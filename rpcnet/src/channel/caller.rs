@@ -222,12 +222,14 @@ impl<C: Channel> Caller<C> {
 /// Converts the error of a raw call into the error of a typed call. `register` registers the traits of its type.
 #[cold]
 fn typed_error<R: WireOutcome>(error: RpcError, limits: ResponseLimits, register: fn()) -> CallError<R::Error> {
+    crate::call::cause::Cause::set_failed_call(&error);
     if error.kind() != ErrorKind::Application || R::is_infallible() {
         return CallError::Rpc(error);
     }
     match R::decode_error(error.body(), limits) {
         Ok(application) => {
             register();
+            R::note_received_error(&application);
             CallError::Application(application)
         }
         Err(undecodable) => CallError::Rpc(undecodable.in_call(error.method().unwrap_or_default().to_owned())),

@@ -39,7 +39,8 @@ impl<C: Channel, I: Interceptor> InterceptedChannel<C, I> {
     }
 
     async fn intercept_unary(&self, call: &UnaryCall, request: AnyRequest<'_>) -> Result<Response, RpcError> {
-        let mut seen = Call::unary(call).with_server_address(self.properties.server_address.as_ref());
+        let mut seen =
+            Call::unary(call).with_server_address(self.properties.server_address.as_ref(), self.properties.server_port);
         let mut end = UnaryEnd { executed: Executed::No, metadata: None };
         let progress = CallProgress::default();
         let changed = OnceLock::new();
@@ -182,8 +183,9 @@ impl<F> Drop for Unary<'_, F> {
 
 /// Returns the interceptors of `channel` for a streaming call, or `None` if there are none.
 fn interception(channel: &dyn RawChannel, call: &StreamingCall) -> Option<Interception> {
-    let Properties { interceptors, server_address, .. } = channel.properties();
-    interceptors.start(call.deadline, || Call::streaming(call).with_server_address(server_address.as_ref()))
+    let Properties { interceptors, server_address, server_port, .. } = channel.properties();
+    interceptors
+        .start(call.deadline, || Call::streaming(call).with_server_address(server_address.as_ref(), *server_port))
 }
 
 /// Runs the interceptors of a streaming call until the call can be made, and applies their changes to its metadata.

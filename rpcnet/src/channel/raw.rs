@@ -56,6 +56,7 @@ pub struct Properties {
     pub(crate) depth_max: u16,
     /// The host name or address of the server, if the channel has only one.
     pub(crate) server_address: Option<Arc<str>>,
+    pub(crate) server_port: Option<u16>,
     /// The state of the server, if it runs in this process.
     pub(crate) server: Option<Arc<dyn Any + Send + Sync>>,
     /// The interceptors around streaming calls. Unary calls pass them in [`RawChannel::unary`].
@@ -66,7 +67,15 @@ impl Properties {
     pub(crate) fn new(limits: ResponseLimits) -> Self {
         let ResponseLimits { message_bytes_max: response_bytes_max, depth_max } = limits;
         let interceptors = InterceptorChain::default();
-        Self { timeout: None, response_bytes_max, depth_max, server_address: None, server: None, interceptors }
+        Self {
+            timeout: None,
+            response_bytes_max,
+            depth_max,
+            server_address: None,
+            server_port: None,
+            server: None,
+            interceptors,
+        }
     }
 
     /// Returns the properties of a channel whose connections have these settings.

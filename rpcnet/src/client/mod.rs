@@ -34,7 +34,8 @@ pub use connect::{Answers, Attempts, HedgePermits};
 use offer::{Offer, Services};
 pub(crate) use reconnect::FirstConnection;
 pub use reconnect::{
-    Change, ConnectionState, ConnectionWatch, Established, History, Owner, State, StateMachine, keep_connected,
+    Change, ConnectionState, ConnectionWatch, Established, History, OutgoingConnection, Owner, State, StateMachine,
+    keep_connected, outgoing_connections,
 };
 use reconnect::{ManagedConnection, ReconnectTask, Status};
 
@@ -236,8 +237,11 @@ impl Client {
             }
         }
         let shared = Arc::new_cyclic(|client: &Weak<Shared>| {
-            let properties =
-                Properties { server_address: Some(target.server_name().into()), ..Properties::of(&config) };
+            let properties = Properties {
+                server_address: Some(target.server_name().into()),
+                server_port: target.server_port(),
+                ..Properties::of(&config)
+            };
             let services = host.map(|host| Services { host, client: Weak::<Shared>::clone(client) });
             let task = ReconnectTask::new(Arc::clone(&managed), target, config, services, attempts);
             let upkeep = Upkeep::Reconnect(spawn(task.run(first)).abort_handle());

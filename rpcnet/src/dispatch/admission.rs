@@ -73,8 +73,11 @@ impl Gate {
     #[inline(always)]
     pub(crate) fn admit(&self, request: CallRequest<'_>, now: Instant) -> Result<AdmittedCall<'_>, Reply> {
         let CallRequest { method_id, arrival, mut time_left, fields, mut metadata, priority, evidence } = request;
-        if self.share().is_some_and(|share| share.refuses_calls()) {
-            return Err(self.refuse(None, Status::Draining));
+        if let Some(share) = self.share() {
+            share.activity.count_call();
+            if share.refuses_calls() {
+                return Err(self.refuse(None, Status::Draining));
+            }
         }
         let Some(route) = self.router.route(method_id) else {
             return Err(self.refuse_unknown(method_id));
@@ -98,7 +101,10 @@ impl Gate {
                 metadata = decode_metadata(share, fields).map_err(|status| self.refuse(Some(route), status))?;
             }
             if !has_memory(share, arrival, &metadata) {
-                route.refused.fetch_add(u64::from(!share.can_wait()), Ordering::Relaxed);
+                if !share.can_wait() {
+                    route.refused.fetch_add(1, Ordering::Relaxed);
+                    route.errors.count(Status::Overloaded, None);
+                }
                 return Err(no_memory(share));
             }
             if !arrival.is_streaming() {
@@ -142,6 +148,7 @@ impl Gate {
     fn refuse(&self, route: Option<&MethodRoute>, status: Status) -> Reply {
         if let Some(route) = route {
             route.refused.fetch_add(1, Ordering::Relaxed);
+            route.errors.count(status, None);
         }
         if let Some(share) = self.share() {
             share.accounts.refusals.count_status(status);

@@ -17,6 +17,7 @@ use futures::Stream;
 
 use crate::{
     ErrorKind, Method, RpcError, Service, Streaming,
+    call::cause::panic_text,
     codec::{SentLists, copy_if_small},
     interceptors::Interceptor,
     proto::{Encoding, Status},
@@ -30,7 +31,8 @@ pub(crate) type HandlerFuture = Pin<Box<dyn Future<Output = Reply> + Send>>;
 pub(crate) enum FirstPoll {
     Ready(Reply),
     Pending(HandlerFuture),
-    Panicked,
+    /// Has the text of the panic.
+    Panicked(String),
 }
 
 /// Calls the handlers of one service for one lane.
@@ -53,8 +55,9 @@ impl dyn Dispatch {
             Ok(Poll::Ready(reply)) => FirstPoll::Ready(reply),
             Ok(Poll::Pending) => FirstPoll::Pending(self.take_slot()),
             Err(panic) => {
+                let text = panic_text(&*panic);
                 drop_panicked((self.take_slot(), panic));
-                FirstPoll::Panicked
+                FirstPoll::Panicked(text)
             }
         }
     }
@@ -287,7 +290,7 @@ mod tests {
         }
         let mut service = boxed(|_| PanicsInPollAndDrop);
         for _ in 0..2 {
-            assert!(matches!(service.poll_once(call()), FirstPoll::Panicked));
+            assert!(matches!(service.poll_once(call()), FirstPoll::Panicked(_)));
         }
     }
 
@@ -301,7 +304,7 @@ mod tests {
                 Ok(message)
             }
         });
-        assert!(matches!(service.poll_once(call()), FirstPoll::Panicked));
+        assert!(matches!(service.poll_once(call()), FirstPoll::Panicked(_)));
         assert!(matches!(service.poll_once(call()), FirstPoll::Ready(reply) if reply.status == Status::Ok));
     }
 }

@@ -13,6 +13,7 @@ mod backlog;
 mod call_login;
 mod computing;
 mod dispatcher;
+mod errors;
 mod forwarding;
 mod host;
 mod local;
@@ -37,10 +38,12 @@ use std::sync::{
 use tokio::{runtime::Handle, sync::Semaphore};
 
 pub(crate) use admission::{AdmittedCall, Arrival, CallRequest, DECODING_PAUSE, count_late_refusal, no_memory};
+pub use errors::ErrorCount;
 pub(crate) use host::Host;
 pub(crate) use local::LocalSession;
 pub(crate) use login::{Evidence, Exemption};
-pub(crate) use message_bytes::MessageBytes;
+pub(crate) use message_bytes::ByteCounter;
+use message_bytes::MessageBytes;
 pub(crate) use reply_future::ReplyFuture;
 pub(crate) use router::{MethodRoute, Router};
 pub(crate) use start::{Begun, Starter};

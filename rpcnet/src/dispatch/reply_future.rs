@@ -29,8 +29,8 @@ use super::{
 };
 use crate::{
     Context, MethodKind,
-    call::time_spent,
-    limits::{MemoryReservation, Share},
+    call::{MessageQueue, cause::panic_text, time_spent},
+    limits::{CallState, MemoryReservation, Share, Wait, WatchedCall},
     proto::{SUPERSEDED, Status},
     service::Reply,
     slots::{SlotUse, StreamCall},
@@ -61,6 +61,8 @@ pub(crate) struct ReplyFuture {
     stream: Option<Arc<StreamCall>>,
     login: Option<Box<CallLogin>>,
     memory: ResponseMemory,
+    /// `None` after the end of the call, and if it belongs to no server.
+    watched: Option<WatchedCall>,
 }
 
 /// The permission for a poll that may take long.
@@ -83,6 +85,8 @@ impl ReplyFuture {
     ) -> Self {
         context.set_awaits_worker(route.workers.is_some());
         let handler = Some(handler);
+        let state = || CallState::new(route.name, queued_at, context.deadline_instant(), Wait::Thread);
+        let watched = share.as_ref().map(|share| share.activity.watch(state()));
         Self {
             handler,
             context,
@@ -96,6 +100,7 @@ impl ReplyFuture {
             stream: None,
             login: None,
             memory: ResponseMemory::default(),
+            watched,
         }
     }
 
@@ -103,7 +108,34 @@ impl ReplyFuture {
     pub(super) fn after_first_poll(mut self) -> Self {
         self.started_at = Some(self.queued_at);
         self.context.start();
+        self.set_wait(Wait::Handler);
         self
+    }
+
+    /// Lets operators see whether a streaming call waits for room in `responses`.
+    pub(super) fn watch_responses(&self, responses: &Arc<MessageQueue>) {
+        if let Some(watched) = &self.watched {
+            watched.set_responses(responses);
+        }
+    }
+
+    fn set_wait(&mut self, wait: Wait) {
+        if let Some(watched) = &mut self.watched {
+            watched.set_wait(wait);
+        }
+    }
+
+    /// Waits for everything that the handler needs before a poll. Returns the first thing that is missing.
+    fn poll_needs(&mut self, has_login: bool, cx: &mut task::Context<'_>) -> Wait {
+        if !has_login {
+            Wait::Authentication
+        } else if self.poll_ready(cx).is_pending() {
+            if matches!(self.pool_slot, Some(SlotUse::Waiting(_))) { Wait::Slot } else { Wait::Thread }
+        } else if self.poll_memory(cx).is_pending() {
+            Wait::Memory
+        } else {
+            Wait::Handler
+        }
     }
 
     /// Makes the handler wait for the call's own login, and stop at its end.
@@ -121,7 +153,9 @@ impl ReplyFuture {
         if let Poll::Ready(status) = self.poll_refusal(cx) {
             return Poll::Ready(self.refuse(status));
         }
-        if has_login && self.poll_ready(cx).is_ready() && self.poll_memory(cx).is_ready() {
+        let wait = self.poll_needs(has_login, cx);
+        self.set_wait(wait);
+        if wait == Wait::Handler {
             let polled = self.poll_in_place(cx);
             if polled.is_pending() {
                 self.memory.on_pending(&self.route.response_size);
@@ -296,7 +330,7 @@ impl ReplyFuture {
         self.started_at.get_or_insert(start);
         let polled = catch_unwind(AssertUnwindSafe(|| self.context.enter(|| handler.as_mut().poll(cx))));
         record(&self.route.offload, start.elapsed());
-        polled.unwrap_or_else(|_| Poll::Ready(self.route.panicked(self.share.as_deref())))
+        polled.unwrap_or_else(|panic| Poll::Ready(self.route.panicked(self.share.as_deref(), &panic_text(&*panic))))
     }
 
     fn poll_deadline(&mut self, cx: &mut task::Context<'_>) -> Poll<()> {
@@ -357,6 +391,10 @@ impl Future for ReplyFuture {
             stream.keep_slot(pool);
         }
         self.pool_slot = None;
+        self.watched = None;
+        if reply.status != Status::Ok {
+            self.route.errors.count(reply.status, Some(&self.context));
+        }
         if let Some(share) = &self.share {
             count_late_refusal(share, &reply);
             self.record_response(share, &reply);
@@ -376,13 +414,18 @@ impl MethodRoute {
     /// Records and logs a panic of the handler, and returns the reply to the call. The panic message is not sent, since
     /// it may contain internal details.
     #[cold]
-    pub(super) fn panicked(&self, share: Option<&Share>) -> Reply {
+    pub(super) fn panicked(&self, share: Option<&Share>, panic: &str) -> Reply {
         static LOG: LogLimit = LogLimit::new();
         if let Some(share) = share {
             share.record_panic(self.id);
         }
-        if let Some(suppressed) = LOG.next_line("handler panicked") {
-            tracing::error!(method = self.name, suppressed, "handler panicked; see the output of the panic hook");
+        if let Some(suppressed) = LOG.next_cause("handler panicked", &format!("{panic} {}", self.name)) {
+            tracing::error!(
+                method = self.name,
+                panic,
+                suppressed,
+                "handler panicked; see the output of the panic hook"
+            );
         }
         Reply::status(Status::Internal, "the handler panicked")
     }

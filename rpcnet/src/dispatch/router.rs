@@ -15,6 +15,7 @@ use super::{
     backlog::Backlog,
     computing::Cores,
     dispatcher::{Dispatch, dispatcher, raw_dispatcher, raw_streaming_dispatcher},
+    errors::Errors,
     offload::OffloadPolicy,
 };
 use crate::{
@@ -74,6 +75,7 @@ pub(crate) struct MethodRoute {
     pub(crate) response_size: Arc<ResponseSize>,
     /// The number of calls that were refused before the interceptors saw them.
     pub(crate) refused: AtomicU64,
+    pub(crate) errors: Errors,
 }
 
 /// A service, from which dispatchers for lanes are created.
@@ -102,6 +104,7 @@ impl MethodRoute {
             workers: None,
             response_size: Arc::default(),
             refused: AtomicU64::new(0),
+            errors: Errors::default(),
             offload: OffloadPolicy::default(),
             unspawned: Backlog::default(),
             cores: OnceLock::new(),

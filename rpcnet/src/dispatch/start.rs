@@ -16,7 +16,7 @@ use crate::{
     codec::{Body, copy_if_small},
     config::InlineHandlers,
     limits::Share,
-    proto::LANE_MESSAGE_BYTES_MAX,
+    proto::{LANE_MESSAGE_BYTES_MAX, Status},
     service::{EncodedCall, Reply},
     slots::{SlotUse, StreamCall},
 };
@@ -60,13 +60,20 @@ impl<'a> Starter<'a> {
         }
         let dispatcher = self.dispatchers[route.service].get_or_insert_with(|| gate.router.dispatcher(route.service));
         let started_at = self.clock;
-        let polled = self.context.enter(|| dispatcher.poll_once(call));
+        let poll = || self.context.enter(|| dispatcher.poll_once(call));
+        let polled = match gate.share() {
+            Some(share) => share.activity.watch_poll(route.id, poll),
+            None => poll(),
+        };
         self.clock = Instant::now();
         route.offload.record(without_pauses(self.clock - started_at));
         match polled {
             FirstPoll::Ready(reply) => {
                 if let Some(share) = gate.share() {
                     count_late_refusal(share, &reply);
+                }
+                if reply.status != Status::Ok {
+                    route.errors.count(reply.status, self.context.last());
                 }
                 Begun::Replied(route.first_reply(reply))
             }
@@ -75,7 +82,11 @@ impl<'a> Starter<'a> {
                 let call = ReplyFuture::new(handler, self.context.share(), Arc::clone(route), share, started_at);
                 Begun::Running(call.after_first_poll())
             }
-            FirstPoll::Panicked => Begun::Replied(route.first_reply(route.panicked(gate.share().map(Arc::as_ref)))),
+            FirstPoll::Panicked(text) => {
+                let reply = route.panicked(gate.share().map(Arc::as_ref), &text);
+                route.errors.count(reply.status, self.context.last());
+                Begun::Replied(route.first_reply(reply))
+            }
         }
     }
 

@@ -36,6 +36,7 @@ impl Gate {
         };
         let call = EncodedCall::streaming(admitted.route.id, message, admitted.encoding, streams);
         let call = Starter::new(self, Instant::now()).queue(admitted, call);
+        call.watch_responses(&responses);
         let context = call.context().clone();
         register(&context);
         let mut end = FinalResponse { responses: Arc::clone(&responses), context: context.clone(), reply: None };

@@ -152,6 +152,8 @@ struct Inner {
     /// error.
     response: Option<(Status, Bytes)>,
     ended_by: EndedBy,
+    /// Never displayed, because the text of an error may be passed on to the caller.
+    handler_cause: Option<Arc<str>>,
 }
 
 /// The description of a call that has used up its attempts on servers that were lost.
@@ -245,6 +247,20 @@ impl RpcError {
         self.inner.io_kind
     }
 
+    /// Returns why the handler has failed, if a server's [interceptor](crate::interceptors) has got this error from it.
+    ///
+    /// This is the handler's message, the chain of an unexpected error, the text of a panic, or the
+    /// [name of a typed error](crate::ClassifiedError::text_for_logs). It also names the handler's last call that has
+    /// failed. Callers never receive it.
+    pub fn handler_cause(&self) -> Option<&str> {
+        self.inner.handler_cause.as_deref()
+    }
+
+    pub(crate) fn with_handler_cause(mut self, cause: Option<Arc<str>>) -> Self {
+        self.inner.handler_cause = cause;
+        self
+    }
+
     /// Returns the status for this error of a handler or an interceptor, if the handler has started.
     pub(crate) fn status_after_start(&self) -> Status {
         // An error with a method comes from another call, so it is no refusal of this one.
@@ -311,6 +327,7 @@ impl RpcError {
                 explained: false,
                 response: None,
                 ended_by: EndedBy::default(),
+                handler_cause: None,
             }),
         }
     }

@@ -1,8 +1,8 @@
 //! Chooses the status with which a director reports the failure of a worker's call.
 
 use crate::{
-    Context, ErrorKind, Executed, Reply, RpcError, error::ABANDONED, interceptors::TraceContext, proto::Status,
-    timing::log_limit::LogLimit,
+    Context, ErrorKind, Executed, Reply, RpcError, call::cause::Cause, error::ABANDONED, interceptors::TraceContext,
+    proto::Status, timing::log_limit::LogLimit,
 };
 
 /// Returns the reply for `error`. The error's text is only logged, because it can contain internal addresses.
@@ -11,6 +11,7 @@ pub(super) fn reply(error: &RpcError) -> Reply {
         return Reply::status(Status::MalformedRequest, invalid.to_string());
     }
     log(error);
+    Cause::set_message(error.to_string());
     let (status, detail) = match error.executed() {
         _ if error.is_abandoned() => (Status::abandoned(), ABANDONED),
         Executed::No => refusal(error.kind()),
@@ -34,7 +35,7 @@ pub(super) fn reply(error: &RpcError) -> Reply {
 fn log(error: &RpcError) {
     static LOG: LogLimit = LogLimit::new();
     let event = if error.is_abandoned() { "forwarded call abandoned" } else { "forwarded call failed" };
-    if let Some(suppressed) = LOG.next_line(event) {
+    if let Some(suppressed) = LOG.next_cause(event, &error.to_string()) {
         let trace_id = TraceContext::current().map(|trace| format!("{:032x}", trace.trace_id()));
         tracing::warn!(method = error.method(), trace_id, suppressed, "{event}: {error}");
     }

@@ -4,7 +4,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use crate::{
     Context, Metadata, Method,
-    call::{MessageCounts, StreamingCall, UnaryCall},
+    call::{AttemptCount, MessageCounts, StreamingCall, UnaryCall},
     proto::Encoding,
     sys::runtime::{Instant, SystemInstant, system_instant},
 };
@@ -24,6 +24,9 @@ pub struct Call {
     server: Option<SocketAddr>,
     /// The host name or address to which a [`Client`](crate::Client) has connected.
     server_address: Option<Arc<str>>,
+    server_port: Option<u16>,
+    attempt: Option<u32>,
+    worker: Option<Arc<str>>,
     /// Counts the messages in the streams of the call. `None` for unary calls.
     messages: Option<Arc<MessageCounts>>,
 }
@@ -78,6 +81,22 @@ impl Call {
         }
     }
 
+    /// Returns the number of this attempt, starting with 1. `None` except in interceptors of
+    /// [attempts](crate::Channel::with_attempt_interceptor).
+    pub fn attempt(&self) -> Option<u32> {
+        self.attempt
+    }
+
+    /// Returns the name of the cluster's worker to which this [attempt](Self::attempt) is sent.
+    pub fn worker(&self) -> Option<&str> {
+        self.worker.as_deref()
+    }
+
+    /// Makes this the next attempt of a call.
+    pub(crate) fn into_attempt(self, attempts: &AttemptCount, worker: Option<&Arc<str>>) -> Self {
+        Self { attempt: Some(attempts.next()), worker: worker.cloned(), ..self }
+    }
+
     /// Creates a `Call` that describes the call that the current handler serves.
     #[inline]
     pub(crate) fn incoming(method: &'static Method, messages: Option<Arc<MessageCounts>>) -> Self {
@@ -115,13 +134,22 @@ impl Call {
             context: None,
             server: None,
             server_address: None,
+            server_port: None,
+            attempt: None,
+            worker: None,
             messages,
         }
     }
 
-    pub(crate) fn with_server_address(mut self, address: Option<&Arc<str>>) -> Self {
+    pub(crate) fn with_server_address(mut self, address: Option<&Arc<str>>, port: Option<u16>) -> Self {
         self.server_address = address.cloned();
+        self.server_port = port;
         self
+    }
+
+    /// Returns the port of the server, if this is an attempt or a call of a client with a single server.
+    pub(crate) fn server_port(&self) -> Option<u16> {
+        self.server_port.or(self.server.map(|server| server.port()))
     }
 
     /// Returns the host name or address of the server, if this is a call of a client with a single server.
@@ -131,7 +159,8 @@ impl Call {
 
     /// Creates a `Call` that describes an attempt of this call.
     pub(crate) fn for_attempt(&self, metadata: Metadata, server: Option<SocketAddr>) -> Self {
-        Self { server, ..Self::new(Some(self.method), metadata, self.encoding, self.deadline, self.messages()) }
+        let call = Self::new(Some(self.method), metadata, self.encoding, self.deadline, self.messages());
+        Self { server, server_port: self.server_port, attempt: self.attempt, worker: self.worker.clone(), ..call }
     }
 
     /// Copies the call for a `tower` layer, which needs to own it.

@@ -3,7 +3,11 @@
 use std::{net::SocketAddr, thread, time::Duration};
 
 use super::{Call, Interceptor, Next, Success};
-use crate::{ErrorKind, Executed, Method, RpcError, call::debug_fields, sys::runtime::Instant};
+use crate::{
+    ErrorKind, Executed, Method, RpcError,
+    call::{cause::Cause, debug_fields},
+    sys::runtime::Instant,
+};
 
 /// Calls a function at the end of each call, including cancelled ones. This is useful for metrics and logs.
 ///
@@ -74,11 +78,18 @@ pub(crate) struct CallTimer<F: Fn(Duration, Option<&RpcError>)> {
     started: Instant,
     deadline: Option<Instant>,
     has_ended: bool,
+    is_served: bool,
 }
 
 impl<F: Fn(Duration, Option<&RpcError>)> CallTimer<F> {
     pub(crate) fn start(call: &Call, started: Instant, on_end: F) -> Self {
-        Self { on_end, started, deadline: call.deadline_instant(), has_ended: false }
+        Self {
+            on_end,
+            started,
+            deadline: call.deadline_instant(),
+            has_ended: false,
+            is_served: call.context().is_some(),
+        }
     }
 
     /// Reports the end of the call. `error` is `None` if it has succeeded.
@@ -101,6 +112,7 @@ impl<F: Fn(Duration, Option<&RpcError>)> Drop for CallTimer<F> {
         } else {
             (ErrorKind::Cancelled, Executed::Maybe, "the call was cancelled")
         };
-        (self.on_end)(now - self.started, Some(&RpcError::new(kind, executed, message)));
+        let cause = if self.is_served { Cause::describe_current() } else { None };
+        (self.on_end)(now - self.started, Some(&RpcError::new(kind, executed, message).with_handler_cause(cause)));
     }
 }

@@ -7,7 +7,8 @@ use crate::{ErrorClass, ErrorKind, MethodKind, RpcError};
 ///
 /// Successful calls, cancelled calls and errors of the application are logged at the level `info`. Other failures, and
 /// errors whose [class](crate::ErrorClass) blames the server, are logged at the level `warn`. For calls with streams,
-/// the numbers of messages are included.
+/// the numbers of messages are included. On a server, the field `cause` tells [why a handler has
+/// failed](RpcError::handler_cause).
 ///
 /// ```
 /// # fn example(config: rpcnet::ServerConfig) {
@@ -44,11 +45,12 @@ fn log(end: &CallEnd<'_>) {
         None => tracing::info!(target: TARGET, method, peer, ?duration, sent, received, "call completed"),
         Some(error) => {
             let class = error.class().map(ErrorClass::as_str);
+            let cause = error.handler_cause();
             let is_fault = error.class().is_some_and(ErrorClass::is_server_fault);
             if matches!(error.kind(), ErrorKind::Application | ErrorKind::Cancelled) && !is_fault {
-                tracing::info!(target: TARGET, method, peer, ?duration, sent, received, class, %error, "call failed");
+                tracing::info!(target: TARGET, method, peer, ?duration, sent, received, class, %error, cause, "call failed");
             } else {
-                tracing::warn!(target: TARGET, method, peer, ?duration, sent, received, class, %error, "call failed");
+                tracing::warn!(target: TARGET, method, peer, ?duration, sent, received, class, %error, cause, "call failed");
             }
         }
     }

@@ -33,6 +33,8 @@ pub(crate) trait Client: Send + Sync {
 
     fn identity(&self) -> Option<&PeerIdentity>;
 
+    fn activity(&self) -> &super::Activity;
+
     /// Returns the amount that counts towards the limit.
     fn charged(&self, resource: Scarce) -> LimitUsage;
 

@@ -6,6 +6,7 @@
 //! [`MemoryReservation`] holds some of them. The [`Scheduler`] divides the time of an endpoint.
 
 mod account;
+mod activity;
 mod call_charge;
 mod client_memory;
 mod eviction;
@@ -26,6 +27,8 @@ mod turns;
 mod unread;
 
 pub(crate) use account::{Accounts, CountedConnection, Resource, STARTS_PER_THREAD, UnacceptedStreams};
+pub use activity::Wait;
+pub(crate) use activity::{Activity, CHECK_INTERVAL, CallState, WatchedCall};
 pub(crate) use call_charge::CallCharge;
 pub(crate) use client_memory::Window;
 pub(crate) use eviction::{Client, Scarce};

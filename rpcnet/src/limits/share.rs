@@ -15,7 +15,7 @@ use tokio::{
 };
 
 use super::{
-    Accounts, Refusal, Resource, ResponseSize, SMALL_MESSAGE_BYTES, ServerLimits,
+    Accounts, Activity, Refusal, Resource, ResponseSize, SMALL_MESSAGE_BYTES, ServerLimits,
     account::{Account, Counters, EXCESS_COUNTS_FOR, STARTS_PER_THREAD},
     eviction::{CALLS_GUARANTEED, Client, Scarce},
     fair_share::{LimitUsage, Purpose},
@@ -33,6 +33,7 @@ pub(crate) struct Share {
     pub(crate) identity: Option<PeerIdentity>,
     pub(crate) progress: ClientProgress,
     pub(crate) unread: Unread,
+    pub(crate) activity: Arc<Activity>,
     /// Whether new calls are refused, because the connection is about to be closed.
     pub(crate) is_closing: AtomicBool,
     pub(super) in_ledger: ConnectionId,
@@ -66,6 +67,7 @@ impl Share {
                 identity,
                 progress: ClientProgress::default(),
                 unread: Unread::new(unread),
+                activity: Arc::default(),
                 is_closing: AtomicBool::new(false),
                 in_ledger,
                 used: Counters::default(),
@@ -373,6 +375,10 @@ impl Client for Share {
 
     fn identity(&self) -> Option<&PeerIdentity> {
         self.identity.as_ref()
+    }
+
+    fn activity(&self) -> &Activity {
+        &self.activity
     }
 
     fn charged(&self, resource: Scarce) -> LimitUsage {

@@ -79,6 +79,15 @@ impl MetricDefinition {
         Self { name, kind: GAUGE, unit: Some(Unit::Seconds), labels, description }
     }
 
+    /// Defines a gauge for a number of seconds.
+    pub(crate) const fn duration(
+        name: &'static str,
+        labels: &'static [&'static str],
+        description: &'static str,
+    ) -> Self {
+        Self::timestamp(name, labels, description)
+    }
+
     /// Defines a histogram of durations.
     #[doc(hidden)]
     pub const fn seconds(name: &'static str, labels: &'static [&'static str], description: &'static str) -> Self {

@@ -126,6 +126,8 @@ definitions! {
         "Streaming calls in progress at a server";
     SERVER_CALLS: gauge("rpcnet.server.calls", &["server.port"])
         "Calls in progress at a server, except calls that complete at their first poll";
+    SERVER_OVERDUE: duration("rpcnet.server.overdue", &["server.port", "rpc.method"])
+        "Longest time by which a running handler has outlived its deadline, or has blocked its connection";
     SERVER_SLOTS: gauge("rpcnet.server.slots", &["server.port"])
         "Slots in all pools of a server";
     SERVER_USED_SLOTS: gauge("rpcnet.server.used_slots", &["server.port"])

@@ -93,6 +93,7 @@ pub(super) async fn start(server: &mut Server) -> Result<(), RpcError> {
     #[cfg(not(feature = "tcp"))]
     drop(listeners);
     shared.watch_pools();
+    shared.watch_activity();
     Ok(())
 }
 

@@ -57,6 +57,14 @@ pub struct ConnectionLoad {
     pub calls_in_flight: usize,
     /// The memory in bytes used by the requests and responses of this connection.
     pub memory_for_messages: usize,
+    /// The number of calls that have arrived in the last 10 to 12 s, including refused ones.
+    pub recent_calls: u64,
+    /// The size in bytes of the requests in that time.
+    pub recent_request_bytes: u64,
+    /// The size in bytes of the responses in that time.
+    pub recent_response_bytes: u64,
+    /// The smoothed round-trip time. Other transports than QUIC measure it only once the server has sent some data.
+    pub round_trip: Option<Duration>,
 }
 
 /// Observes a server without keeping it running. Cheap to clone.
@@ -210,11 +218,18 @@ impl ServerMonitor {
 
     /// Returns the open [connections](Self::connections), each with the verified names of its client, if it has any.
     pub fn connections_with_identities(&self) -> Vec<(ConnectionLoad, Option<PeerIdentity>)> {
-        let load = |client: &dyn Client| ConnectionLoad {
-            address: client.link().peer_addr(),
-            carrier: client.link().carrier(),
-            calls_in_flight: client.charged(Scarce::Calls).connection,
-            memory_for_messages: client.memory_held(),
+        let load = |client: &dyn Client| {
+            let recent = client.activity().recent_traffic();
+            ConnectionLoad {
+                address: client.link().peer_addr(),
+                carrier: client.link().carrier(),
+                calls_in_flight: client.charged(Scarce::Calls).connection,
+                memory_for_messages: client.memory_held(),
+                recent_calls: recent.calls,
+                recent_request_bytes: recent.received,
+                recent_response_bytes: recent.sent,
+                round_trip: client.link().round_trip(),
+            }
         };
         let clients = self.shared.host.accounts.clients.all();
         clients.iter().map(|client| (load(&**client), client.identity().cloned())).collect()

@@ -1,5 +1,6 @@
 //! The server, which listens on a port, passes each connection to a serving session, and shuts down.
 
+mod activity;
 mod builder;
 mod certificates;
 mod channel;
@@ -32,6 +33,7 @@ use std::{
 
 use tokio::{sync::watch, time::Instant};
 
+pub use activity::MethodActivity;
 pub use builder::ServerBuilder;
 pub use channel::ServerChannel;
 pub use hooks::NotReady;

@@ -2,6 +2,7 @@
 
 use std::{
     future::{Future, poll_fn},
+    panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
     pin::{Pin, pin},
     sync::Arc,
     task::{Poll, ready},
@@ -10,7 +11,10 @@ use std::{
 use super::{EncodedCall, Reply, Service, Workers};
 use crate::{
     Context, ErrorKind, Method, RpcError, ServiceDescriptor,
-    call::debug_fields,
+    call::{
+        cause::{Cause, panic_text},
+        debug_fields,
+    },
     interceptors::{Call, Interceptor, Next, Success},
     proto::Status,
     timing::log_limit::LogLimit,
@@ -108,7 +112,7 @@ fn failure(method: &Method, error: RpcError, has_run: bool) -> Reply {
     // The error comes from another call that the interceptor has made. It is only logged, because its text can contain
     // internal addresses.
     static LOG: LogLimit = LogLimit::new();
-    if let Some(suppressed) = LOG.next_line("interceptor failed") {
+    if let Some(suppressed) = LOG.next_cause("interceptor failed", &error.to_string()) {
         tracing::warn!(method = method.full_name(), suppressed, "interceptor failed: {error}");
     }
     Reply::status(status, "")
@@ -130,16 +134,22 @@ impl<F: Future<Output = Reply> + Send> Next for Handler<'_, F> {
             let Some(handler) = self.handler.as_mut().as_pin_mut() else {
                 return Poll::Pending;
             };
-            let mut reply = ready!(match &context {
+            let polled = catch_unwind(AssertUnwindSafe(|| match &context {
                 Some(context) => context.enter(|| handler.poll(cx)),
                 None => handler.poll(cx),
-            });
+            }));
+            let mut reply = ready!(polled.unwrap_or_else(|panic| {
+                // The interceptors are dropped while the panic continues, and cannot see its text.
+                Cause::set_message(panic_text(&*panic));
+                resume_unwind(panic)
+            }));
             *self.has_run = reply.status.has_run() != Some(false);
             if let Some(metadata) = reply.metadata.take() {
                 Context::put_back_response_metadata(*metadata);
             }
             // A response that is too large is replaced here, so that the interceptors see that the call has failed.
-            Poll::Ready(reply.bounded(call.response_bytes_max()).into_success())
+            let result = reply.bounded(call.response_bytes_max()).into_success();
+            Poll::Ready(result.map_err(|error| error.with_handler_cause(Cause::describe_current())))
         })
     }
 }

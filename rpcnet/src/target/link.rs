@@ -19,6 +19,11 @@ pub(crate) trait Link: Send + Sync {
 
     /// Returns the number of bytes that the carrier has received but the session has not read, or 0 if it is small.
     fn unread_bytes(&self) -> usize;
+
+    /// Returns the smoothed round-trip time, if it has been measured.
+    fn round_trip(&self) -> Option<std::time::Duration> {
+        None
+    }
 }
 
 /// Identifies the peer that the resources of a connection are charged to. The connection's carrier provides it.

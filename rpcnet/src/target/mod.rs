@@ -115,6 +115,14 @@ impl Target {
         Err(RpcError::new(ErrorKind::Configuration, Executed::No, message))
     }
 
+    pub(crate) fn server_port(&self) -> Option<u16> {
+        match &self.inner {
+            Inner::Address(addr) | Inner::Named(addr, _) => Some(addr.port()),
+            Inner::Host(_, port) | Inner::NamedHost(_, port, _) => Some(*port),
+            Inner::Local(_) | Inner::Invalid(..) => None,
+        }
+    }
+
     /// Returns the name that the server's certificate must contain.
     pub(crate) fn server_name(&self) -> String {
         match &self.inner {

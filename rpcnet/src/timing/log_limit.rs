@@ -9,6 +9,7 @@ use std::{
 use parking_lot::Mutex;
 use tracing::Level;
 
+use super::variants::Variants;
 use crate::sys::{
     random::is_seeded,
     runtime::{Instant, Runtime, sleep_until},
@@ -40,6 +41,7 @@ struct Event {
     /// The number of lines in this interval.
     lines: u32,
     suppressed: u64,
+    variants: Variants,
 }
 
 impl Event {
@@ -52,6 +54,7 @@ impl Event {
         self.interval = if self.suppressed > 0 { (2 * self.interval).min(INTERVAL_MAX) } else { INTERVAL };
         self.logged_at = now;
         self.lines = 1;
+        self.variants = Variants::default();
         mem::take(&mut self.suppressed)
     }
 }
@@ -72,18 +75,28 @@ impl LogLimit {
 
     /// Like [`next_line`](Self::next_line), for log lines with a level other than `WARN`.
     pub(crate) fn next_line_at(&self, level: Level, kind: &'static str) -> Option<u64> {
-        self.next_of(1, level, kind)
+        self.next_of(1, level, kind, None)
     }
 
     /// Like [`next_line`](Self::next_line), for a change of a peer's state. Each line names its peer, so an interval
     /// permits several.
     pub fn next_change(&self, level: Level, kind: &'static str) -> Option<u64> {
-        self.next_of(CHANGES_PER_INTERVAL, level, kind)
+        self.next_of(CHANGES_PER_INTERVAL, level, kind, None)
     }
 
-    fn next_of(&self, lines_max: u32, level: Level, kind: &'static str) -> Option<u64> {
+    /// Like [`next_line`](Self::next_line), but also permits a line whose `cause` is new in this interval.
+    pub(crate) fn next_cause(&self, kind: &'static str, cause: &str) -> Option<u64> {
+        self.next_of(1, Level::WARN, kind, Some(cause))
+    }
+
+    /// Like [`next_cause`](Self::next_cause), but permits several lines with the same cause.
+    pub(crate) fn next_error(&self, kind: &'static str, cause: &str) -> Option<u64> {
+        self.next_of(CHANGES_PER_INTERVAL, Level::ERROR, kind, Some(cause))
+    }
+
+    fn next_of(&self, lines_max: u32, level: Level, kind: &'static str, cause: Option<&str>) -> Option<u64> {
         let mut state = self.0.lock();
-        let line = state.next_line(lines_max, level, kind);
+        let line = state.next_line(lines_max, level, kind, cause);
         // Most limits are static, so other simulations would decide whether a seeded one gets the task.
         if line.is_none() && !state.has_task && !is_seeded() {
             // Without a tokio runtime, no summary is logged. The next log line still contains the number.
@@ -99,7 +112,7 @@ impl LogLimit {
     /// Returns whether to log an event of this kind now. Suppressed events are not counted.
     pub fn permits_line(&self, kind: &'static str) -> bool {
         let mut state = self.0.lock();
-        let is_permitted = state.next_line(1, Level::WARN, kind).is_some();
+        let is_permitted = state.next_line(1, Level::WARN, kind, None).is_some();
         if let Some(event) = state.events.iter_mut().find(|event| event.kind == kind) {
             event.suppressed = 0;
         }
@@ -108,23 +121,33 @@ impl LogLimit {
 }
 
 impl State {
-    fn next_line(&mut self, lines_max: u32, level: Level, kind: &'static str) -> Option<u64> {
+    fn next_line(&mut self, lines_max: u32, level: Level, kind: &'static str, cause: Option<&str>) -> Option<u64> {
         let now = Instant::now();
-        match self.events.iter_mut().find(|event| event.kind == kind) {
-            None => {
-                self.events.push(Event { kind, level, logged_at: now, interval: INTERVAL, lines: 1, suppressed: 0 });
-                Some(0)
-            }
-            Some(event) if now < event.due() && event.lines < lines_max => {
-                event.lines += 1;
-                Some(0)
-            }
-            Some(event) if now < event.due() => {
-                event.suppressed += 1;
-                None
-            }
-            Some(event) => Some(event.log(now)),
+        let index = self.events.iter().position(|event| event.kind == kind).unwrap_or_else(|| {
+            let variants = Variants::default();
+            self.events.push(Event {
+                kind,
+                level,
+                logged_at: now,
+                interval: INTERVAL,
+                lines: 0,
+                suppressed: 0,
+                variants,
+            });
+            self.events.len() - 1
+        });
+        let event = &mut self.events[index];
+        let earlier = (now >= event.due()).then(|| event.log(now));
+        let is_new = cause.is_some_and(|cause| event.variants.insert(cause));
+        if earlier.is_some() {
+            return earlier;
         }
+        if is_new || event.lines < lines_max {
+            event.lines += 1;
+            return Some(0);
+        }
+        event.suppressed += 1;
+        None
     }
 }
 

@@ -4,3 +4,4 @@ pub(crate) mod backoff;
 pub(crate) mod log_limit;
 #[cfg(test)]
 pub(crate) mod shared_cases;
+mod variants;

@@ -60,6 +60,7 @@ mod json_patterns;
 mod late_refusals;
 mod lazy_client;
 mod limits;
+mod live_view;
 mod load;
 mod many_streams;
 mod message_bytes;

@@ -2,7 +2,10 @@
 
 use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
 
-use super::machine::{Event, State, StateMachine};
+use super::{
+    machine::{Event, State, StateMachine},
+    outgoing::Listed,
+};
 use crate::{
     Carrier, RpcError,
     client::connect::{Answers, Preferred},
@@ -78,6 +81,9 @@ pub enum Change {
 /// The part of a client that opens connections, and passes them to its calls.
 #[doc(hidden)]
 pub trait Owner: Send {
+    /// Describes the server for operators.
+    fn target(&self) -> String;
+
     /// Waits before an attempt.
     fn pause(&mut self, pause: Pause, history: History) -> impl Future<Output = ()> + Send;
 
@@ -95,7 +101,7 @@ pub trait Owner: Send {
 /// Keeps `owner` connected until the future is dropped. `first` is a connection that has already been opened.
 #[doc(hidden)]
 pub async fn keep_connected(owner: impl Owner, machine: StateMachine, first: Option<Established>) -> Infallible {
-    let mut driver = Driver { owner, machine, history: History::default() };
+    let mut driver = Driver { listed: Listed::new(owner.target()), owner, machine, history: History::default() };
     let mut next = first;
     loop {
         let established = match next {
@@ -111,9 +117,15 @@ struct Driver<O> {
     owner: O,
     machine: StateMachine,
     history: History,
+    listed: Listed,
 }
 
 impl<O: Owner> Driver<O> {
+    fn report(&mut self, change: Change) -> impl Future<Output = ()> + Send {
+        self.listed.on_change(&change);
+        self.owner.on_change(change)
+    }
+
     /// Makes attempts until one succeeds.
     async fn connect(&mut self, answers: &Answers) -> Established {
         self.history.has_silent_connection = self.machine.state() == State::Silent;
@@ -129,7 +141,7 @@ impl<O: Owner> Driver<O> {
             // The failure holds until the next attempt.
             let retry_at = Instant::now() + pause.wanted;
             let state = self.machine.on(event, retry_at);
-            self.owner.on_change(Change::Failed { error, state, retry_at }).await;
+            self.report(Change::Failed { error, state, retry_at }).await;
         }
     }
 
@@ -149,7 +161,7 @@ impl<O: Owner> Driver<O> {
         let current = Arc::downgrade(&connection);
         let event = if connection.is_login_refused() { Event::Unauthenticated } else { Event::Connected };
         self.machine.on(event, Instant::now());
-        self.owner.on_change(Change::Connected(connection)).await;
+        self.report(Change::Connected(connection)).await;
         let reason = loop {
             tokio::select! {
                 biased;
@@ -163,7 +175,7 @@ impl<O: Owner> Driver<O> {
             self.history.silent_over_quic =
                 if carrier == Carrier::Quic { self.history.silent_over_quic + 1 } else { 0 };
             self.machine.on(Event::Silent, Instant::now());
-            self.owner.on_change(Change::Silent(Arc::clone(&connection))).await;
+            self.report(Change::Silent(Arc::clone(&connection))).await;
             let answers = Answers::default();
             let mut connecting = Box::pin(self.connect(&answers));
             let next = tokio::select! {
@@ -188,9 +200,9 @@ impl<O: Owner> Driver<O> {
             }
             self.history.silent_over_quic = 0;
             self.machine.on(Event::Heard, Instant::now());
-            self.owner.on_change(Change::Heard(connection)).await;
+            self.report(Change::Heard(connection)).await;
         };
-        self.owner.on_change(Change::Lost(reason)).await;
+        self.report(Change::Lost(reason)).await;
         self.machine.on(Event::Lost, Instant::now());
         None
     }

@@ -6,12 +6,14 @@
 mod driver;
 mod machine;
 mod managed;
+mod outgoing;
 mod state;
 mod task;
 
 pub use driver::{Change, Established, History, Owner, keep_connected};
 pub use machine::{State, StateMachine};
 pub(super) use managed::{ManagedConnection, Status};
+pub use outgoing::{OutgoingConnection, outgoing_connections};
 pub use state::{ConnectionState, ConnectionWatch};
 pub(crate) use task::FirstConnection;
 pub(super) use task::ReconnectTask;

@@ -126,6 +126,10 @@ impl ReconnectTask {
 }
 
 impl Owner for &mut ReconnectTask {
+    fn target(&self) -> String {
+        self.target.to_string()
+    }
+
     async fn pause(&mut self, Pause { wanted, idle }: Pause, _: History) {
         if idle > Duration::ZERO {
             sleep(wanted).await;

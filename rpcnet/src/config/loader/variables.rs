@@ -4,13 +4,14 @@ use super::{Entry, SECTIONS, Value, input::FILE_VARIABLE};
 use crate::{ConfigError, runtime::SERVER_THREADS_VARIABLE};
 
 /// Variables that are not settings.
-const OTHERS: [&str; 6] = [
+const OTHERS: [&str; 7] = [
     FILE_VARIABLE,
     SERVER_THREADS_VARIABLE,
-    "RPCNET_TOKEN",    // for the `rpcnet` command
-    "RPCNET_LOCK",     // for the macro
-    "RPCNET_PORTABLE", // for the build script
-    "RPCNET_URL",      // the repository, in released installation instructions
+    "RPCNET_ADMIN_ADDR", // for `rpcnet-admin`
+    "RPCNET_TOKEN",      // for the `rpcnet` command
+    "RPCNET_LOCK",       // for the macro
+    "RPCNET_PORTABLE",   // for the build script
+    "RPCNET_URL",        // the repository, in released installation instructions
 ];
 
 /// Returns the settings of `section` from the environment variables named `RPCNET_<SECTION>_<KEY>`.

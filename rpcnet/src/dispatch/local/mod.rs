@@ -12,7 +12,7 @@ use tokio::{
 };
 
 use super::{
-    Arrival, Begun, CallRequest, DECODING_PAUSE, Evidence, Gate, Host, MessageBytes, ReplyFuture, Router, Starter,
+    Arrival, Begun, ByteCounter, CallRequest, DECODING_PAUSE, Evidence, Gate, Host, ReplyFuture, Router, Starter,
     no_memory,
 };
 use crate::{
@@ -46,7 +46,7 @@ struct Served {
     host: Arc<Host>,
     link: Arc<LocalLink>,
     share: Arc<Share>,
-    message_bytes: Arc<MessageBytes>,
+    message_bytes: ByteCounter,
     /// Whether the memory of unary requests counts in a gateway instead.
     is_counted_by_gateway: bool,
 }
@@ -83,7 +83,7 @@ impl LocalSession {
             // Only `forward` in this program can name a user here.
             login.is_director = caller.is_none();
         }
-        let message_bytes = host.message_bytes.get_or(MessageBytes::default);
+        let message_bytes = ByteCounter::new(host, &share);
         let server = Served { host: Arc::clone(host), link, share, message_bytes, is_counted_by_gateway };
         Arc::new(Self { gate, server: Some(server) })
     }
@@ -116,7 +116,10 @@ impl LocalSession {
         };
         let attempt = match &call.interceptors {
             None => None,
-            Some(interceptors) => match interceptors.start(Call::unary(call), None, call.deadline).await {
+            Some(interceptors) => match interceptors
+                .start(Call::unary(call).into_attempt(&call.intercepted_attempts, None), None, call.deadline)
+                .await
+            {
                 Ok(attempt) => Some(attempt),
                 Err(result) => return result,
             },
@@ -242,7 +245,10 @@ impl LocalSession {
             |result: Result<Response, _>| result.map_or_else(|error| error, |end| ended_by_interceptor(&end));
         let attempt = match &call.interceptors {
             None => None,
-            Some(all) => Some(all.start(Call::streaming(call), None, call.start_deadline).await.map_err(error_of)?),
+            Some(all) => {
+                let seen = Call::streaming(call).into_attempt(&call.intercepted_attempts, None);
+                Some(all.start(seen, None, call.start_deadline).await.map_err(error_of)?)
+            }
         };
         let metadata = attempt.as_ref().map_or(&call.metadata, |attempt| &attempt.metadata).clone();
         let reserved = self.reserve(first.map_or(0, <[u8]>::len), call.start_deadline).await;

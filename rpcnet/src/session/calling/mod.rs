@@ -83,6 +83,8 @@ pub struct Connection {
     request_bytes_max: usize,
     accepts_rows: bool,
     answers_lookups: bool,
+    /// The name of the cluster's worker that the connection leads to.
+    worker: std::sync::OnceLock<Arc<str>>,
 }
 
 /// The state that callers share with the connection's tasks.
@@ -104,6 +106,11 @@ struct Shared {
 }
 
 impl Connection {
+    /// Names the worker for the interceptors of attempts.
+    pub fn set_worker(&self, name: Arc<str>) {
+        self.worker.get_or_init(|| name);
+    }
+
     /// Returns the server's address.
     pub fn remote_addr(&self) -> SocketAddr {
         self.shared.carrier.peer_addr()

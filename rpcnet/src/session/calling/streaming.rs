@@ -101,7 +101,8 @@ impl Connection {
             None => None,
             Some(interceptors) => {
                 call.timeline.enter(Phase::Interceptors);
-                match interceptors.start(Call::streaming(call), Some(self.remote_addr()), call.start_deadline).await {
+                let seen = Call::streaming(call).into_attempt(&call.intercepted_attempts, self.worker.get());
+                match interceptors.start(seen, Some(self.remote_addr()), call.start_deadline).await {
                     Ok(attempt) => Some(attempt),
                     Err(result) => {
                         return Err(result.map_or_else(|error| error, |response| ended_by_interceptor(&response)));

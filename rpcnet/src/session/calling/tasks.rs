@@ -207,6 +207,7 @@ impl Connection {
                 .min(settings.message_bytes_max),
             accepts_rows: hello.supports_rows(),
             answers_lookups: hello.answers_lookups(),
+            worker: Default::default(),
         }))
     }
 }

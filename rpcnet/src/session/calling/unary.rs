@@ -94,7 +94,11 @@ impl Connection {
         call: &UnaryCall,
     ) -> Result<(Box<RunningAttempt>, CallPermit<'a>, Instant), Result<ResponseFuture<'a>, RpcError>> {
         call.timeline.enter(Phase::Interceptors);
-        let mut starting = interceptors.start(Call::unary(call), Some(self.remote_addr()), call.deadline);
+        let mut starting = interceptors.start(
+            Call::unary(call).into_attempt(&call.intercepted_attempts, self.worker.get()),
+            Some(self.remote_addr()),
+            call.deadline,
+        );
         let mut permit = Some(permit);
         let started = poll_fn(|cx| {
             let started = starting.as_mut().poll(cx);

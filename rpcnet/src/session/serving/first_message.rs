@@ -11,7 +11,7 @@ use crate::{
     carrier::{FrameReceiver, SendStream},
     codec::{Body, decompress},
     dispatch::AdmittedCall,
-    limits::{CallCharge, MemoryReservation, Rank, Until, Use},
+    limits::{CallCharge, CallState, MemoryReservation, Rank, Until, Use, Wait},
     proto::{Compression, Flow, FrameKind, Status, UNANNOUNCED_BYTES_MAX, frame_header},
     service::Reply,
 };
@@ -24,6 +24,7 @@ pub(super) struct FirstMessage<'a> {
     is_forwarded: bool,
     flow: Flow,
     compression: Compression,
+    method: &'static str,
 }
 
 impl<'a> FirstMessage<'a> {
@@ -34,7 +35,15 @@ impl<'a> FirstMessage<'a> {
         compression: Compression,
     ) -> Self {
         let rank = Rank::Priority(Reverse(call.metadata.priority().unwrap_or(0)));
-        Self { session, deadline: call.deadline, rank, is_forwarded: call.route.workers.is_some(), flow, compression }
+        Self {
+            session,
+            deadline: call.deadline,
+            rank,
+            is_forwarded: call.route.workers.is_some(),
+            flow,
+            compression,
+            method: call.route.name,
+        }
     }
 
     /// Reads the message and decompresses it, unless the deadline passes or the server stops. The inner error is a reply
@@ -133,6 +142,8 @@ impl<'a> FirstMessage<'a> {
         frames: &mut FrameReceiver,
         memory: &mut MemoryReservation,
     ) -> Result<(), RpcError> {
+        let waiting = CallState::new(self.method, Instant::now(), self.deadline, Wait::Memory);
+        let _watched = self.session.share.activity.watch(waiting);
         let size = self.checked(size)?.max(1);
         if !self.session.share.can_wait() {
             return memory.grow_to(Use::of_request(size), size);

@@ -45,7 +45,7 @@ use crate::{
         Acceptor, Connection,
         credit::{Credits, WindowPool},
     },
-    dispatch::{Arrival, CallRequest, Gate, Host, MessageBytes},
+    dispatch::{Arrival, ByteCounter, CallRequest, Gate, Host},
     lifecycle::CountGuard,
     limits::{CallCharge, MemoryReservation, Refusal, Resource, Share},
     proto::{CloseCode, Compression, Hello, RequestHead},
@@ -62,7 +62,7 @@ pub(crate) struct Session {
     has_control_stream: AtomicBool,
     /// The caller's hello frame. Empty until it has arrived.
     hello: OnceLock<Hello>,
-    message_bytes: Arc<MessageBytes>,
+    message_bytes: ByteCounter,
     credits: Arc<Credits>,
     /// The windows of requests that stay in the carrier.
     request_windows: Arc<WindowPool>,
@@ -105,12 +105,13 @@ impl Session {
             Some(Upgraded::User(user)) => origin.user = user.into(),
             None => {}
         }
+        let message_bytes = ByteCounter::new(host, &share);
         Arc::new(Self {
             gate: Gate::new(host, &share, origin),
             share,
             has_control_stream: AtomicBool::new(false),
             hello: OnceLock::new(),
-            message_bytes: host.message_bytes.get_or(MessageBytes::default),
+            message_bytes,
             credits: Arc::default(),
             request_windows: WindowPool::new(host.windows.connection as usize),
             has_uploaded: Notify::new(),

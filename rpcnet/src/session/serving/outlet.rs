@@ -18,7 +18,7 @@ use crate::{
     RpcError,
     call::{MessageQueue, Shortcut, call_cancelled},
     carrier::{SendStream, quic::SentBuffers},
-    dispatch::MessageBytes,
+    dispatch::ByteCounter,
     limits::Share,
 };
 
@@ -27,7 +27,7 @@ pub(super) struct Outlet(Arc<Shared>);
 
 struct Shared {
     share: Arc<Share>,
-    message_bytes: Arc<MessageBytes>,
+    message_bytes: ByteCounter,
     /// `None` once the session has dropped its handle.
     open: Mutex<Option<Open>>,
 }
@@ -42,7 +42,7 @@ impl Outlet {
     pub(super) fn new(session: &Session, send: SendStream, responses: &MessageQueue) -> Self {
         let shared = Arc::new(Shared {
             share: Arc::clone(&session.share),
-            message_bytes: Arc::clone(&session.message_bytes),
+            message_bytes: session.message_bytes.clone(),
             open: Mutex::new(Some(Open { send, sent: SentBuffers::default() })),
         });
         responses.set_shortcut(Arc::clone(&shared) as _);

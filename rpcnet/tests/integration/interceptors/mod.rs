@@ -1,5 +1,6 @@
 //! Interceptors of servers and clients.
 
+mod causes;
 mod client;
 mod ready_made;
 mod server;

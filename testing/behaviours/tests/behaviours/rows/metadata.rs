@@ -33,6 +33,15 @@ pub(super) async fn trace_reaches_the_handler(rig: &Rig) {
     }
 }
 
+pub(super) async fn baggage_reaches_the_handler(rig: &Rig) {
+    rig.handler.answer_with(look_up);
+    for kind in rig.kinds() {
+        let mut request = Request::new(kind, &["baggage"]);
+        request.metadata.insert_propagated("baggage", "tenant=blue").expect("a valid entry");
+        rig.send(request).await.assert_answers(&["tenant=blue"]);
+    }
+}
+
 pub(super) async fn credentials_reach_only_the_first_server(rig: &Rig) {
     rig.handler.answer_with(look_up);
     let expected = if rig.column.has_director() { "missing" } else { "Bearer secret" };

@@ -37,3 +37,21 @@ pub(super) async fn server_counts_calls_slots_and_bytes(rig: &Rig) {
         rig.until_calls_are_released().await;
     }
 }
+
+pub(super) async fn live_view_has_the_calls_and_errors_of_each_method(rig: &Rig) {
+    let monitor = rig.servers.worker().monitor();
+    let in_flight = || monitor.methods().iter().map(|method| method.calls_in_flight).sum::<usize>();
+    let releases = rig.handler.hold();
+    for kind in rig.kinds() {
+        let call = rig.call(kind, &[HOLD]);
+        until(|| in_flight() == 1).await;
+        releases.add_permits(1);
+        call.await.assert_answers(&[HOLD]);
+        until(|| in_flight() == 0).await;
+    }
+    rig.handler.answer_with(fail_unless_ok);
+    let outcomes = join_all(rig.kinds().map(|kind| rig.call(kind, &["CONFLICT"]))).await;
+    let errors = monitor.methods().into_iter().flat_map(|method| method.errors);
+    let conflicts = errors.filter(|error| error.class == Some(rpcnet::ErrorClass::Conflict));
+    assert_eq!(Vec::from_iter(conflicts.map(|error| error.count)), vec![1; outcomes.len()]);
+}

@@ -1,0 +1,78 @@
+//! Carries OpenTelemetry's traces and baggage through the calls of [`rpcnet`].
+//!
+//! Add [`trace_calls`] to each server and each channel. The program keeps its own subscriber, which needs the layer of
+//! `tracing-opentelemetry` 0.34, and must enable the target `rpcnet::calls` at the level `info`.
+//!
+//! ```
+//! # fn example(config: rpcnet::ServerConfig, connection: rpcnet::Client) {
+//! use rpcnet::{Channel, Server};
+//! use rpcnet_opentelemetry::trace_calls;
+//!
+//! let builder = Server::builder(config).interceptor(trace_calls());
+//! let channel = connection.with_interceptor(trace_calls());
+//! # }
+//! ```
+
+mod entries;
+
+use opentelemetry::{
+    Context, global,
+    propagation::{TextMapCompositePropagator, TextMapPropagator},
+    trace::TraceContextExt,
+};
+use opentelemetry_sdk::propagation::{BaggagePropagator, TraceContextPropagator};
+use rpcnet::interceptors::{Call, TraceCalls, TraceContext};
+use tracing::Span;
+use tracing_opentelemetry::OpenTelemetrySpanExt;
+
+/// Returns the interceptor that creates a span for each call, except for health checks.
+///
+/// The global propagator reads and writes the calls' metadata. If the program has set none, the W3C formats of trace
+/// context and baggage are used. As an interceptor of [attempts](rpcnet::Channel::with_attempt_interceptor), it also
+/// gives each attempt a span with its number and its worker.
+pub fn trace_calls() -> TraceCalls {
+    let standard = TextMapCompositePropagator::new(vec![
+        Box::new(TraceContextPropagator::new()),
+        Box::new(BaggagePropagator::new()),
+    ]);
+    TraceCalls::default().with_health_checks(false).with_propagation(move |span, call| {
+        global::get_text_map_propagator(|own| {
+            let is_set = own.fields().next().is_some();
+            link(if is_set { own } else { &standard }, span, call)
+        })
+    })
+}
+
+/// Gives the span of a call its parent, and makes the call's metadata continue from that span.
+fn link(propagator: &dyn TextMapPropagator, span: &Span, call: &mut Call) -> Option<TraceContext> {
+    if let Some(parent) = parent_in_metadata(propagator, call) {
+        // This fails only for a span that is not exported.
+        let _ = span.set_parent(parent);
+    }
+    let context = span.context();
+    let ids = context.span().span_context().clone();
+    let trace_id = u128::from_be_bytes(ids.trace_id().to_bytes());
+    // Without the layer of OpenTelemetry, the ids are zero, and the metadata passes on unchanged.
+    let exported = TraceContext::new(trace_id, u64::from_be_bytes(ids.span_id().to_bytes()), ids.is_sampled())?;
+    entries::replace(propagator, &context, call.metadata_mut());
+    Some(exported)
+}
+
+/// Returns the parent that the metadata names, unless the current span is a better one.
+fn parent_in_metadata(propagator: &dyn TextMapPropagator, call: &Call) -> Option<Context> {
+    let metadata = call.metadata();
+    let entries = entries::Reader(metadata);
+    if call.context().is_some() {
+        return Some(propagator.extract_with_context(&Context::new(), &entries));
+    }
+    // A handler's calls inherit its entries, but it may have entered a span of the same trace since. Other entries come
+    // from the caller, a gateway or an outer interceptor.
+    let current = Span::current().context();
+    let named = propagator.extract_with_context(&current, &entries);
+    let trace_id = |context: &Context| context.span().span_context().trace_id();
+    let is_same_trace = current.has_active_span() && trace_id(&current) == trace_id(&named);
+    let handler = rpcnet::Context::current().filter(|_| is_same_trace);
+    let inherited = |name| handler.as_ref().and_then(|handler| handler.metadata().get(name));
+    let is_own = |name| metadata.get(name).is_some_and(|value| Some(value) != inherited(name));
+    propagator.fields().any(is_own).then_some(named)
+}
