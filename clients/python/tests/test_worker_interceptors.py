@@ -212,3 +212,23 @@ async def test_client_span_names_the_server(api, targets, config, spans):
         await api.BehaviourClient(client).echo(b"")
     [span] = spans()
     assert "tcp://{}:{:d}".format(span.attributes["server.address"], span.attributes["server.port"]) == targets["tcp"]
+
+
+@pytest.mark.parametrize(
+    ("error", "status", "cause"),
+    [
+        (rpcnet.ApplicationError("no teapot", rpcnet.ErrorClass.NOT_FOUND), "UNSET", "no teapot"),
+        (rpcnet.ApplicationError("replica lags", rpcnet.ErrorClass.UNAVAILABLE), "ERROR", "replica lags"),
+        (OSError("disk is full"), "ERROR", "OSError: disk is full"),
+    ],
+)
+async def test_span_has_the_cause_and_fails_only_by_the_workers_fault(error, status, cause, spans):
+    def handler(*_):
+        raise error
+
+    async with serving(TEXT, handler, trace_calls) as director:
+        send(director, 0, parent(1))
+        await director.response()
+    [span] = spans()
+    assert span.status.status_code.name == status
+    assert (span.status.description or span.attributes["error.cause"]) == cause

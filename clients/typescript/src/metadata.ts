@@ -53,6 +53,9 @@ function bytesOf(name: string, value: unknown): Uint8Array {
   throw invalid(`the metadata ${name} must be valid text or a Uint8Array`);
 }
 
+/** A value with the flags of its entry on the wire. @internal */
+export type Flagged = Uint8Array & { flags?: number };
+
 /** Checks and encodes the entries of all `sources`. Later ones replace earlier ones. */
 export function encodeMetadata(...sources: unknown[]): Uint8Array {
   const entries = new Map(sources.flatMap((init) => [...entriesOf(init)]));
@@ -60,7 +63,12 @@ export function encodeMetadata(...sources: unknown[]): Uint8Array {
   for (const name of [...entries.keys()].sort()) {
     if (!NAME.test(name)) throw invalid("the names of metadata must have 1 to 64 characters of a-z 0-9 - _ .");
     const value = bytesOf(name, entries.get(name));
-    out.uint(name.length, 1).push(utf8.encode(name)).uint(value.length, 2).push(value);
+    const flags = (entries.get(name) as Flagged).flags ?? 0;
+    out
+      .uint(name.length | flags, 1)
+      .push(utf8.encode(name))
+      .uint(value.length, 2)
+      .push(value);
   }
   if (entries.size > Max.entries || out.length > Max.bytes) throw invalid("the metadata exceeds 64 entries or 8 KiB");
   return out.take();

@@ -62,7 +62,8 @@ const modules = names.map((name) => `generated/${name}.ts`);
 // The package's declarations must not need the types of browsers.
 const target = ["--target", "es2022", "--module", "nodenext", "--lib", "es2022", "--types", "node"];
 run("tsc", ...strict, "--erasableSyntaxOnly", ...target, ...modules, "types.ts", "array-types.ts");
-run("tsc", "--strict", "--noEmit", "--skipLibCheck", "--target", "es2022", "--module", "nodenext", "query-types.ts");
+const typed = ["query-types.ts", "opentelemetry-types.ts"];
+run("tsc", "--strict", "--noEmit", "--skipLibCheck", "--target", "es2022", "--module", "nodenext", ...typed);
 const ofPage = ["--strict", "--noEmit", "--skipLibCheck", "--target", "es2022", "--module", "nodenext", "page-types.ts"];
 run("tsc", ...ofPage);
 run("node", "old/node_modules/typescript/bin/tsc", ...ofPage);
@@ -119,9 +120,10 @@ async function test(platform, call) {
 const node = await import("./node.js");
 const login = await import("./login.js");
 const suites = await import("./suites.js");
+const opentelemetry = await import("./opentelemetry.js");
 const { platform } = await import("./support.js");
 const ca = readFileSync(languages.ca, "utf8");
-Object.assign(platform, { isNode: true, suites: { node, login }, certificateOf, ca });
+Object.assign(platform, { isNode: true, suites: { node, login, opentelemetry }, certificateOf, ca });
 await test("Node", (name, argument) => suites[name](argument));
 
 // No timer or socket of a closed client may keep Node running.

@@ -10,7 +10,7 @@ from functools import partial
 from opentelemetry import context, propagate, trace
 
 from ._batching import BATCH_TRACE, BatchTrace
-from ._errors import ApplicationError, ErrorClass, RpcError
+from ._errors import ApplicationError, ErrorClass, ErrorKind, RpcError
 from ._handler_chain import IncomingCall
 from ._intercepted import Proceed, outcome_name
 from ._interceptors import OutgoingCall
@@ -19,10 +19,21 @@ from ._target import Target
 __all__ = ["trace_calls"]
 _tracer = trace.get_tracer("rpcnet")
 _CALLER_FAULTS = (ErrorClass.INVALID, ErrorClass.NOT_FOUND, ErrorClass.CONFLICT, ErrorClass.DENIED)
+_CALLER_KINDS = (
+    ErrorKind.CANCELLED,
+    ErrorKind.PERMISSION_DENIED,
+    ErrorKind.RESOURCE_EXHAUSTED,
+    ErrorKind.SERIALIZATION,
+    ErrorKind.UNAUTHENTICATED,
+)
+_HEALTH_METHODS = "rpcnet.Health."
 
 
 async def trace_calls(call: IncomingCall | OutgoingCall, proceed: Proceed) -> None:
     """An interceptor for clients and workers, which creates a span for each call and passes the trace on."""
+    if call.method.startswith(_HEALTH_METHODS):
+        await proceed()
+        return
     if isinstance(call, OutgoingCall):
         with _call_span(call, trace.SpanKind.CLIENT, context.get_current()):
             call.propagated.update(_entries())
@@ -55,13 +66,15 @@ def _call_span(
     if isinstance(call, OutgoingCall) and call._target:
         attributes |= _server_attributes(call._target)
     span = _tracer.start_span(call.method, parent, kind, attributes)
-    call.on_end(partial(_end, span))
+    unexpected: list[Exception] = []
+    call.on_end(partial(_end, span, kind, unexpected))
     token = context.attach(trace.set_span_in_context(span, parent))
     try:
         yield span
     except Exception as error:
         if not isinstance(error, RpcError):
             span.record_exception(error)
+            unexpected.append(error)
         raise
     finally:
         context.detach(token)
@@ -73,14 +86,34 @@ def _server_attributes(target: Target) -> dict[str, str | int]:
     return {"server.address": target.host, "server.port": target.port}
 
 
-def _end(span: trace.Span, error: BaseException | None) -> None:
+def _end(span: trace.Span, kind: trace.SpanKind, unexpected: list[Exception], error: BaseException | None) -> None:
     outcome = outcome_name(error)
     span.set_attributes({"rpc.status_code": outcome, "rpc.response.status_code": outcome})
     if error is not None:
         span.set_attribute("error.type", outcome)
-        if not isinstance(error, ApplicationError) or error.error_class not in _CALLER_FAULTS:
-            span.set_status(trace.StatusCode.ERROR)
+        cause = _description(unexpected[0] if unexpected else error)
+        # As for gRPC, every error fails the span of a client.
+        if kind == trace.SpanKind.CLIENT or _is_server_fault(error):
+            span.set_status(trace.StatusCode.ERROR, cause)
+        else:
+            span.set_attribute("error.cause", cause)
     span.end()
+
+
+def _is_server_fault(error: BaseException) -> bool:
+    if isinstance(error, ApplicationError):
+        return error.error_class not in _CALLER_FAULTS
+    return isinstance(error, RpcError) and error.kind not in _CALLER_KINDS
+
+
+def _description(error: BaseException) -> str:
+    """Leaves out the fields of a typed error, which may contain personal data."""
+    if not isinstance(error, ApplicationError):
+        return str(error) if isinstance(error, RpcError) else f"{type(error).__name__}: {error}"
+    name = type(error.error).__name__
+    if name == "HandlerError":
+        return str(getattr(error.error, "message", name))
+    return error.error if isinstance(error.error, str) else name
 
 
 @contextmanager

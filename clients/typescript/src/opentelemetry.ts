@@ -1,0 +1,62 @@
+// Creates OpenTelemetry spans for calls. The application passes its own `@opentelemetry/api`.
+
+import type { Interceptor } from "./interceptors.js";
+import type { Flagged } from "./metadata.js";
+
+/** The parts of a span that are used. */
+export interface Span {
+  setAttributes(attributes: Record<string, string>): unknown;
+  setStatus(status: { code: number }): unknown;
+  end(): void;
+}
+
+/** The parts of the module `@opentelemetry/api` that are used. */
+export interface OpenTelemetry<C, S extends Span> {
+  context: { active(): C };
+  propagation: { inject(context: NoInfer<C>, carrier: Record<string, string>): void };
+  trace: {
+    getTracer(name: string): {
+      startSpan(name: string, options: { kind: number; attributes: Record<string, string> }, context: NoInfer<C>): S;
+    };
+    setSpan(context: NoInfer<C>, span: NoInfer<S>): NoInfer<C>;
+  };
+  SpanKind: { CLIENT: number };
+  SpanStatusCode: { ERROR: number };
+}
+
+/** Longer entries are left out, because a call fails if its metadata exceeds 8 KiB. */
+const ENTRY_LENGTH_MAX = 2048;
+
+/** The flag that makes handlers and directors pass an entry on. */
+const PROPAGATED = 0x80;
+
+function propagated(text: string): Flagged {
+  return Object.assign(new TextEncoder().encode(text), { flags: PROPAGATED });
+}
+
+/** Returns an interceptor that creates a span for each call, and passes the trace on with the global propagator. */
+export function traceCalls<C, S extends Span>(api: OpenTelemetry<C, S>): Interceptor {
+  return (call, next) => {
+    if (call.method.startsWith("rpcnet.Health.")) return next();
+    const parent = api.context.active();
+    const attributes = { "rpc.system.name": "rpcnet", "rpc.method": call.method };
+    const span = api.trace
+      .getTracer("rpcnet")
+      .startSpan(call.method, { kind: api.SpanKind.CLIENT, attributes }, parent);
+    const entries: Record<string, string> = {};
+    api.propagation.inject(api.trace.setSpan(parent, span), entries);
+    for (const [name, value] of Object.entries(entries)) {
+      if (value.length <= ENTRY_LENGTH_MAX) call.metadata.set(name.toLowerCase(), propagated(value));
+    }
+    void call.ended.then((outcome) => {
+      const status = outcome.replace(/[A-Z]/g, "_$&").toUpperCase();
+      span.setAttributes({ "rpc.status_code": status, "rpc.response.status_code": status });
+      if (outcome !== "ok") {
+        span.setAttributes({ "error.type": status });
+        span.setStatus({ code: api.SpanStatusCode.ERROR });
+      }
+      span.end();
+    });
+    return next();
+  };
+}
