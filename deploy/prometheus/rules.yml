@@ -18,18 +18,41 @@ groups:
 
   - name: rpcnet-calls
     rules:
-      # Cancelled calls and errors of the application are part of normal operation, unless their class blames the server.
+      # Cancelled calls, rate limits and errors of the application are part of normal operation, unless their class
+      # blames the server. The calls that a rate limit refuses do not dilute other failures either.
       - alert: RpcnetCallsFail
         expr: >
           sum by (job, rpc_method) (
-            rate(rpc_server_call_duration_seconds_count{error_type!~"|APPLICATION|CANCELLED"}[5m])
+            rate(rpc_server_call_duration_seconds_count{error_type!~"|APPLICATION|CANCELLED|RESOURCE_EXHAUSTED"}[5m])
               or rate(rpc_server_call_duration_seconds_count{error_class=~"UNAVAILABLE|INTERNAL"}[5m]))
-            / sum by (job, rpc_method) (rate(rpc_server_call_duration_seconds_count[5m])) > 0.05
+            / sum by (job, rpc_method) (
+              rate(rpc_server_call_duration_seconds_count{error_type!="RESOURCE_EXHAUSTED"}[5m])) > 0.05
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: "{{ $value | humanizePercentage }} of the calls of {{ $labels.rpc_method }} fail in {{ $labels.job }}"
           runbook: RUNBOOK.md#rpcnetcallsfail
+      # Needs `CallMetrics::client()`. A server sees nothing of calls that never reach it.
+      - alert: RpcnetOutgoingCallsFail
+        expr: >
+          sum by (job, rpc_method) (
+            rate(rpc_client_call_duration_seconds_count{error_type!~"|APPLICATION|CANCELLED|RESOURCE_EXHAUSTED"}[5m])
+              or rate(rpc_client_call_duration_seconds_count{error_class=~"UNAVAILABLE|INTERNAL"}[5m]))
+            / sum by (job, rpc_method) (
+              rate(rpc_client_call_duration_seconds_count{error_type!="RESOURCE_EXHAUSTED"}[5m])) > 0.05
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the calls from {{ $labels.job }} to {{ $labels.rpc_method }} fail"
+          runbook: RUNBOOK.md#rpcnetoutgoingcallsfail
+      # Such calls never end, so no other metric counts them. Raise the limit if `no_cancel` handlers run that long.
+      - alert: RpcnetHandlersHang
+        expr: max by (job, instance, rpc_method) (rpcnet_server_overdue_seconds) > 30
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "a handler of {{ $labels.rpc_method }} in {{ $labels.instance }} is {{ $value | humanizeDuration }} overdue"
+          runbook: RUNBOOK.md#rpcnethandlershang
       # Adjust the limit to what your callers need. Streams may last for any time.
       - alert: RpcnetCallsAreSlow
         expr: >
@@ -75,6 +98,15 @@ groups:
         annotations:
           summary: "a client of {{ $labels.instance }} calls methods that it may not call"
           runbook: RUNBOOK.md#rpcnetcallersaredenied
+      - alert: RpcnetCallersAreIncompatible
+        expr: >
+          sum by (job, instance, reason) (
+            rate(rpcnet_server_refusals_total{reason=~"certificate|version|unknown_method|unsupported"}[5m])) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} keeps refusing callers: {{ $labels.reason }}"
+          runbook: RUNBOOK.md#rpcnetcallersareincompatible
       - alert: RpcnetCertificateExpires
         expr: (rpcnet_server_certificate_expiry_seconds or rpcnet_client_certificate_expiry_seconds) - time() < 7 * 86400
         for: 5m

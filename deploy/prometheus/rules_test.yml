@@ -43,6 +43,29 @@ tests:
           - labels: 'rpc_errors_total{job="rpcnet", instance="a", rpc_method="Shop.order", error_type="INTERNAL", type="INTERNAL"}'
             value: 100
 
+  - name: outages that only callers see, and a rate limit that works
+    interval: 30s
+    input_series:
+      - series: 'rpc_client_call_duration_seconds_count{job="shop", rpc_method="Stock.count", error_type="TLS"}'
+        values: 0+10x60
+      - series: 'rpc_client_call_duration_seconds_count{job="crawler", rpc_method="Stock.count", error_type="RESOURCE_EXHAUSTED"}'
+        values: 0+900x60
+      - series: 'rpc_server_call_duration_seconds_count{job="stock", rpc_method="Stock.count", error_type="RESOURCE_EXHAUSTED"}'
+        values: 0+900x60
+      - series: 'rpc_server_call_duration_seconds_count{job="stock", rpc_method="Stock.count"}'
+        values: 0+10x60
+      - series: 'rpcnet_server_refusals_total{job="stock", instance="a", reason="certificate"}'
+        values: 0+1x60
+      - series: 'rpcnet_server_overdue_seconds{job="stock", instance="a", rpc_method="Stock.reserve"}'
+        values: 0+30x60
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="RpcnetOutgoingCallsFail", job="shop"}', value: 1 }
+          - { labels: '{alertname="RpcnetCallersAreIncompatible", job="stock"}', value: 1 }
+          - { labels: '{alertname="RpcnetHandlersHang", job="stock"}', value: 1 }
+
   - name: slow calls
     interval: 30s
     input_series:
