@@ -599,10 +599,13 @@ impl Context {
     /// Returns the time at which the current handler will be stopped. This is also the latest deadline of the calls
     /// that it makes.
     pub(crate) fn inherited_deadline() -> Option<Instant> {
-        CURRENT.with_borrow(|current| {
+        // This fails if the thread is exiting.
+        let deadline = CURRENT.try_with(|current| {
+            let current = current.borrow();
             let handler = &current.as_ref()?.inner;
             handler.deadline.filter(|_| handler.is_cancellable)
-        })
+        });
+        deadline.ok().flatten()
     }
 }
 

@@ -147,12 +147,12 @@ impl<C: CallInFlight> Drop for WaitingCall<C> {
 #[cold]
 fn report_dropped(call: &impl CallInFlight, stopped: Option<&Stopped>) {
     // This fails if the thread is exiting.
-    let _ = REPORT.try_with(|report| {
-        if let Some(report) = &mut *report.borrow_mut() {
-            report.add(call, stopped);
-            Cause::set_awaited_call(call.properties().0);
-        }
-    });
+    let reported = REPORT.try_with(|report| report.borrow_mut().as_mut().map(|report| report.add(call, stopped)));
+    // A caller in this process drops the handler itself at the deadline, and gets no report.
+    let is_late = || Context::inherited_deadline().is_some_and(|deadline| deadline <= Instant::now());
+    if reported.is_ok_and(|reported| reported.is_some() || is_late()) {
+        Cause::set_awaited_call(call.properties().0);
+    }
 }
 
 impl Report {

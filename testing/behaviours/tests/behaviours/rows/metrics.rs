@@ -50,8 +50,13 @@ pub(super) async fn live_view_has_the_calls_and_errors_of_each_method(rig: &Rig)
         until(|| in_flight() == 0).await;
     }
     rig.handler.answer_with(fail_unless_ok);
-    let outcomes = join_all(rig.kinds().map(|kind| rig.call(kind, &["CONFLICT"]))).await;
-    let errors = monitor.methods().into_iter().flat_map(|method| method.errors);
-    let conflicts = errors.filter(|error| error.class == Some(rpcnet::ErrorClass::Conflict));
-    assert_eq!(Vec::from_iter(conflicts.map(|error| error.count)), vec![1; outcomes.len()]);
+    let conflicts = || {
+        let errors = monitor.methods().into_iter().flat_map(|method| method.errors);
+        errors.filter(|error| error.class == Some(rpcnet::ErrorClass::Conflict)).map(|error| error.count).sum::<u64>()
+    };
+    for kind in rig.kinds() {
+        let before = conflicts();
+        rig.call(kind, &["CONFLICT"]).await;
+        assert_eq!(conflicts() - before, 1, "{kind:?}");
+    }
 }
