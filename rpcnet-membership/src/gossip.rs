@@ -122,6 +122,15 @@ impl Membership {
         for section in sections {
             writer.add(section);
         }
+        let is_own_record = |section: &Section| match section {
+            Section::Claim(claim) => claim.key == self.local.key && claim.record.is_some(),
+            _ => false,
+        };
+        if (matches!(message, Message::Ping { .. } | Message::Ack { .. }) || sections.iter().any(is_own_record))
+            && let Some(load) = self.load_section(to)
+        {
+            writer.add(&load);
+        }
         let mut told = Vec::new();
         for (node, with_record) in self.gossip.rumors.urgent_first().take(news_max) {
             if writer.is_full() {

@@ -123,6 +123,7 @@ impl Membership {
         if self.roster.get(packet.sender).is_some_and(|member| is_same_place(member.record.gossip_address, from)) {
             self.on_received_from(now, packet.sender);
         }
+        self.on_load(now, from, &packet);
         self.on_message(now, from, &packet);
     }
 

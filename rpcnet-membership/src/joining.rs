@@ -91,6 +91,19 @@ impl Membership {
         }
     }
 
+    /// Contacts the seeds that are not members at once, for example after their addresses have changed.
+    pub fn contact_missing_seeds(&mut self) {
+        if self.local.phase != MembershipPhase::Member {
+            return;
+        }
+        let is_member = |seed: &SocketAddr| self.roster.at_address(*seed).is_some_and(|it| it.state.is_member());
+        let mut missing: Vec<_> = self.joining.seeds.iter().copied().filter(|seed| !is_member(seed)).collect();
+        for _ in 0..missing.len().min(MISSING_SEEDS_AT_ONCE) {
+            let seed = missing.swap_remove(self.random.below(missing.len()));
+            self.send_join(seed, self.joining.number);
+        }
+    }
+
     /// Merges this cluster with the cluster of the nodes at these addresses. Returns `None` if one of the nodes has
     /// answered or is already a member. Otherwise, returns the pending merge to pass to the next call.
     ///
@@ -288,6 +301,9 @@ const CONTACTS_MAX: usize = 64;
 
 /// The number of seeds that are contacted in one attempt.
 const SEEDS_AT_ONCE: usize = 2;
+
+/// The number of missing seeds that a member contacts at once. A name may still list seeds that are gone.
+const MISSING_SEEDS_AT_ONCE: usize = 8;
 
 /// Time until the first retry. The delay doubles with each attempt, up to 16 times this value.
 const JOIN_AFTER: Duration = Duration::from_millis(500);

@@ -102,6 +102,7 @@
 //!   also on another host.
 //! - `gossip`: updates are sent to three random nodes, at first within milliseconds and then every 200 ms, and are
 //!   added to all other packets that have room for them.
+//! - `load`: a node sends its load to each member itself, so that a change needs no new record.
 //! - `repair`: each ping and ack has a digest of the sender's view. If the digests differ for more than a few seconds,
 //!   two nodes compare their views over the bulk channel.
 //! - `partition`: if a fifth of the cluster fails at once, both sides determine the same minority. When they reconnect,
@@ -131,6 +132,7 @@ mod input;
 mod invariants;
 mod joining;
 mod leaving;
+mod load;
 mod monitors;
 mod namesakes;
 mod newcomers;
@@ -190,6 +192,7 @@ use self::{
     hosts::Checks,
     joining::Joining,
     leaving::MembershipPhase,
+    load::Loads,
     monitors::Monitors,
     namesakes::Namesakes,
     newcomers::Newcomers,
@@ -224,6 +227,7 @@ pub struct Membership {
     trips: RoundTrip,
     gossip: Gossip,
     joining: Joining,
+    loads: Loads,
     repair: Repair,
     partition: Partition,
     timers: Timers,
@@ -321,6 +325,7 @@ impl Membership {
             health: LocalHealth::new(settings.max_health_penalty),
             trips: RoundTrip::default(),
             gossip: Gossip::default(),
+            loads: Loads::default(),
             repair: Repair::default(),
             partition: Partition::default(),
             timers,

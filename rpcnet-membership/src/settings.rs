@@ -66,6 +66,9 @@ pub struct Settings {
     /// The intended number of nodes, used to determine the majority in a partition. Default: the number before the
     /// partition.
     pub partition_majority_of: Option<usize>,
+    /// Whether the driver reads the load of members with [`Membership::load_of`](super::Membership::load_of), so that
+    /// they need not publish it as a tag. Default: false.
+    pub direct_load: bool,
 }
 
 /// A failure detector.
@@ -135,6 +138,7 @@ impl Default for Settings {
             max_members: 65_536,
             max_datagram_bytes: 1200,
             partition_majority_of: None,
+            direct_load: false,
         }
     }
 }

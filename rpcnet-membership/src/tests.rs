@@ -12,6 +12,7 @@ use super::{
 
 mod attacks;
 mod identity_keys;
+mod load;
 mod verdicts;
 
 const GENERATION: u64 = 1_790_000_000_000;

@@ -21,6 +21,7 @@ impl Membership {
             Timer::Random => self.on_random_due(now, at),
             Timer::Suspicion(key) => self.on_suspicion_due(now, key),
             Timer::Gossip => self.on_gossip_due(now, at),
+            Timer::Load => self.on_load_due(now),
             Timer::Relay(nonce) => self.on_relay_unanswered(now, nonce),
             Timer::Join => self.on_join_due(now, at),
             Timer::Introduce => self.on_introduce_due(now),
@@ -73,6 +74,7 @@ impl Membership {
                 Timer::Gossip => self.gossip.next = None,
                 Timer::Join => self.joining.next = None,
                 Timer::Introduce
+                | Timer::Load
                 | Timer::Namesake(_)
                 | Timer::Reconnect
                 | Timer::Repair
@@ -133,6 +135,7 @@ impl Membership {
     pub(super) fn forget(&mut self, key: super::NodeIdHash) {
         self.roster.forget(key);
         self.gossip.rumors.remove(key);
+        self.loads.forget(key);
         self.out.version += 1;
     }
 }

@@ -17,6 +17,8 @@ pub(crate) enum Timer {
     Suspicion(NodeIdHash),
     /// The next round of gossip.
     Gossip,
+    /// The next packet with this node's load.
+    Load,
     /// The timeout of a ping on behalf of another node.
     Relay(u32),
     /// The next attempt to join.

@@ -25,6 +25,7 @@ pub(crate) use claim::Accusers;
 pub use claim::Claim;
 pub use fields::Malformed;
 pub(crate) use fields::{Reader, Writer};
+pub(crate) use packet::Load;
 pub use packet::{Message, Packet, PacketWriter, Section};
 
 /// The version of the encoding that this code writes.

@@ -57,8 +57,28 @@ pub enum Section {
     Prove(u64),
     /// The signature of the number in a [`Section::Prove`].
     Proof(Signature),
+    /// The sender's load.
+    Load(Load),
     /// A section that only later versions can read.
     Unknown,
+}
+
+/// The load of a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Load {
+    /// Counts the changes. Zero if the node has no load.
+    pub(crate) number: u32,
+    pub(crate) text: Box<str>,
+}
+
+impl Load {
+    pub(crate) const BYTES_MAX: usize = 32;
+
+    fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        let number = reader.varint_u32()?;
+        let text = str::from_utf8(reader.bytes()?).map_err(|_| Malformed)?;
+        if text.len() <= Self::BYTES_MAX { Ok(Self { number, text: text.into() }) } else { Err(Malformed) }
+    }
 }
 
 impl Packet {
@@ -111,6 +131,13 @@ impl Packet {
     pub(crate) fn signed_number(&self) -> Option<Signature> {
         self.sections.iter().find_map(|section| match section {
             Section::Proof(signature) => Some(*signature),
+            _ => None,
+        })
+    }
+
+    pub(crate) fn load(&self) -> Option<&Load> {
+        self.sections.iter().find_map(|section| match section {
+            Section::Load(load) => Some(load),
             _ => None,
         })
     }
@@ -183,6 +210,7 @@ const OBSERVED: u8 = 4;
 const REPEAT: u8 = 5;
 const PROVE: u8 = 6;
 const PROOF: u8 = 7;
+const LOAD: u8 = 8;
 
 impl Section {
     pub(super) fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
@@ -196,6 +224,7 @@ impl Section {
             OBSERVED => Self::Observed(body.address()?),
             PROVE => Self::Prove(body.u64()?),
             PROOF => Self::Proof(Signature(body.array()?)),
+            LOAD => Self::Load(Load::decode(&mut body)?),
             _ => Self::Unknown,
         })
     }
@@ -232,6 +261,11 @@ impl Section {
             Self::Proof(signature) => {
                 body.raw(&signature.0);
                 PROOF
+            }
+            Self::Load(load) => {
+                body.varint(load.number.into());
+                body.bytes(load.text.as_bytes());
+                LOAD
             }
             Self::Unknown => return,
         };
