@@ -110,11 +110,11 @@ pub mod random {
     pub use crate::sys::random::{RepeatableMap, is_seeded, random};
 }
 
-/// TCP sockets for HTTP servers, and the check of UDP ports.
+/// TCP sockets for HTTP servers, and checks of addresses and UDP ports.
 pub mod sockets {
     pub use crate::sys::{
         closed_port::wait_closed,
-        sockets::{limit_unacknowledged, limit_unsent, listen_tcp},
+        sockets::{is_gone, limit_unacknowledged, limit_unsent, listen_tcp},
     };
 }
 

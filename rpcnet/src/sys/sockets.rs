@@ -40,8 +40,7 @@ pub(crate) fn listen(addr: SocketAddr) -> io::Result<Socket> {
 }
 
 /// Returns whether the IP address of `local` does not belong to this machine.
-#[cfg(tcp)]
-pub(crate) fn is_gone(mut local: SocketAddr) -> bool {
+pub fn is_gone(mut local: SocketAddr) -> bool {
     local.set_port(0);
     let bound = open(local, Type::DGRAM).and_then(|socket| socket.bind(&local.into()));
     bound.is_err_and(|error| error.kind() == io::ErrorKind::AddrNotAvailable)

@@ -7,7 +7,7 @@ use super::{
     outgoing::Listed,
 };
 use crate::{
-    Carrier, RpcError,
+    Carrier, Executed, RpcError,
     client::connect::{Answers, Preferred},
     session::calling::{Connection, silent_error},
     sys::{
@@ -202,9 +202,22 @@ impl<O: Owner> Driver<O> {
             self.machine.on(Event::Heard, Instant::now());
             self.report(Change::Heard(connection)).await;
         };
-        self.report(Change::Lost(reason)).await;
+        self.report(Change::Lost(reason.clone())).await;
         self.machine.on(Event::Lost, Instant::now());
+        if reason.is_refusal() {
+            self.on_closed_port(reason).await;
+        }
         None
+    }
+
+    /// Counts the report that has ended a connection as a refused attempt. Linux sends another host only one such report
+    /// per second, so the next attempt may wait that long for its own.
+    async fn on_closed_port(&mut self, reason: RpcError) {
+        let retry_at = Instant::now();
+        let state = self.machine.on(Event::Refused, retry_at);
+        if state == State::Down {
+            self.report(Change::Failed { error: reason.with_executed(Executed::No), state, retry_at }).await;
+        }
     }
 }
 
