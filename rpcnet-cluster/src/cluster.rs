@@ -18,7 +18,8 @@ use tokio::{
 use crate::{
     ClusterConfig, ClusterEvent, ClusterKey, ClusterSnapshot, ConfigError, DatagramCounters, Events, JoinError, KeyId,
     KeyringError, LeftError, MemberState, MembershipSyncService, Node, NodeHealth, NodeId, Quorum, ResyncError, Seed,
-    StartError, TagError, View,
+    StartError, TagError, View, Voters,
+    balance::LoadReport,
     driver::{self, Command, SeedResolver},
     node_state::{DesiredState, NodeState},
 };
@@ -38,7 +39,7 @@ use crate::{
 ///
 /// All views usually agree within seconds of a change, and a node that is marked as failed has usually stopped. Neither
 /// can be guaranteed on an unreliable network: an unreachable node looks like one that has stopped, and after a
-/// partition, each side considers the other failed. Programs that must not act in that case can use a [`Quorum`].
+/// partition, each side considers the other failed. Programs that must not act in that case can use [`Voters`].
 ///
 /// ```
 /// use rpcnet_cluster::{ClusterConfig, ClusterMembership};
@@ -230,7 +231,9 @@ impl ClusterMembership {
     /// Returns the current value of a tag of this node.
     #[doc(alias = "get_tag")]
     pub fn tag(&self, name: &str) -> Option<String> {
-        self.shared.desired().tags.get(name).map(str::to_owned)
+        let desired = self.shared.desired();
+        let load = desired.load.filter(|_| name == LoadReport::TAG);
+        load.or_else(|| desired.tags.get(name).map(str::to_owned))
     }
 
     /// Marks this node as degraded (for example, if its disk is full or its database slow), or as healthy again.
@@ -265,8 +268,7 @@ impl ClusterMembership {
         self.view().members().cloned().collect()
     }
 
-    /// Returns the nodes that are alive and not suspected, sorted by name. Includes this node. A [`Quorum`] counts
-    /// these nodes.
+    /// Returns the nodes that are alive and not suspected, sorted by name. Includes this node.
     #[doc(alias = "visible_nodes")]
     pub fn alive_nodes(&self) -> Vec<Arc<Node>> {
         self.view().members().filter(|node| node.is_alive()).cloned().collect()
@@ -428,9 +430,23 @@ impl ClusterMembership {
         }
     }
 
+    /// Returns whether more than half of the `voters` are alive. See [`Voters`] for the limits of this check.
+    pub fn has_majority(&self, voters: &Voters) -> bool {
+        voters.have_majority_in(&self.view())
+    }
+
+    /// Waits until more than half of the `voters` are alive.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if this node has left its cluster.
+    pub async fn wait_for_majority(&self, voters: &Voters) -> Result<(), LeftError> {
+        self.wait_until(|view| voters.have_majority_in(view)).await.map(drop)
+    }
+
     /// Returns whether enough nodes are alive. See [`Quorum`] for the limits of this check.
     pub fn has_quorum(&self, quorum: Quorum) -> bool {
-        quorum.is_reached_by(self.alive_nodes().len())
+        quorum.is_reached_in(&self.view())
     }
 
     /// Waits until enough nodes are alive.
@@ -439,8 +455,7 @@ impl ClusterMembership {
     ///
     /// Returns an error if this node has left its cluster.
     pub async fn wait_for_quorum(&self, quorum: Quorum) -> Result<(), LeftError> {
-        let alive = |view: &View| view.members().filter(|node| node.is_alive()).count();
-        self.wait_until(|view| quorum.is_reached_by(alive(view))).await.map(drop)
+        self.wait_until(|view| quorum.is_reached_in(view)).await.map(drop)
     }
 
     /// Returns a serializable snapshot of the current state.
@@ -489,6 +504,18 @@ impl ClusterMembership {
     /// Returns the version of the current view.
     pub(crate) fn view_version(&self) -> u64 {
         self.shared.view_version()
+    }
+
+    /// Returns the state that contains the view. It does not keep the node running.
+    pub(crate) fn state(&self) -> Arc<NodeState> {
+        Arc::clone(&self.shared)
+    }
+
+    pub(crate) fn set_load(&self, load: &LoadReport) {
+        let _: Result<(), Infallible> = self.shared.update_desired(|desired| {
+            desired.load = Some(load.to_tag());
+            Ok(())
+        });
     }
 
     pub(crate) async fn health(&self, id: Option<NodeId>) -> Vec<NodeHealth> {

@@ -85,7 +85,7 @@ pub use events::{ClusterEvent, Events};
 pub use health::{ClusterHealth, NodeHealth};
 pub use node::Node;
 pub use ownership::{key_owner, key_owners};
-pub use quorum::Quorum;
+pub use quorum::{Quorum, Voters};
 pub use registry::{Filter, FilterError, IntoFilter, NodeRegistry, SelectError, WorkerRegistry};
 pub use rpcnet_membership as membership;
 use rpcnet_membership::datagram;

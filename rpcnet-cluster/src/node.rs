@@ -2,7 +2,13 @@
 
 use std::{net::SocketAddr, ops::Deref, sync::Arc};
 
-use crate::membership::{MemberState, Record};
+use crate::{
+    balance::LoadReport,
+    membership::{MemberState, Record},
+};
+
+/// The name of the tag that tells the kinds of nodes apart.
+pub(crate) const ROLE_TAG: &str = "role";
 
 /// A node of the cluster, as the local node sees it: the record that the node publishes, and its state.
 ///
@@ -24,9 +30,16 @@ impl Node {
         Self { record: Arc::clone(&self.record), state }
     }
 
-    /// Returns whether this node has the given state and the given record (compared by pointer).
-    pub(crate) fn is(&self, record: &Arc<Record>, state: MemberState) -> bool {
-        Arc::ptr_eq(&self.record, record) && self.state == state
+    /// Returns this node with a load that it has sent apart from its record.
+    pub(crate) fn with_load(self, load: Option<&str>) -> Self {
+        let Some(Ok(tags)) = load.map(|load| self.record.tags.with(LoadReport::TAG, load)) else { return self };
+        let mut record = Record::clone(&self.record);
+        record.tags = tags;
+        Self { record: Arc::new(record), ..self }
+    }
+
+    pub(crate) fn has_server(&self) -> bool {
+        self.addr().port() != 0
     }
 
     /// Returns the address at which the node accepts calls.

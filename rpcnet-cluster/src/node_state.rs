@@ -40,6 +40,8 @@ pub(crate) struct NodeState {
 #[derive(Clone, Debug)]
 pub(crate) struct DesiredState {
     pub(crate) tags: Tags,
+    /// The server's load, which other nodes show as a tag.
+    pub(crate) load: Option<String>,
     pub(crate) degraded: bool,
     /// Components that were reported as unhealthy.
     pub(crate) unhealthy: BTreeSet<String>,

@@ -16,13 +16,14 @@ use crate::{
 /// While the views of two nodes differ, they can name different owners for a key. Ownership is therefore no lock: the
 /// owner must tolerate calls for a key that it no longer has, or does not have yet.
 ///
-/// ```
-/// use rpcnet_cluster::{ClusterChannel, ClusterClient, View, key_owner};
+/// To call the owner, use [`ClusterChannel::to_owner_of`](crate::ClusterChannel::to_owner_of).
 ///
-/// fn channel_for(key: &str, view: &View, client: &ClusterClient) -> Option<ClusterChannel> {
-///     let shards = view.members().filter(|node| node.tags.get("role") == Some("shard"));
-///     let owner = key_owner(key, shards.map(|node| &node.id))?;
-///     Some(client.channel_to(owner))
+/// ```
+/// use rpcnet_cluster::{View, key_owner};
+///
+/// fn is_own(key: &str, view: &View) -> bool {
+///     let shards = view.members().filter(|node| node.tags.get("role") == Some("shard") && !node.draining);
+///     key_owner(key, shards.map(|node| &node.id)) == Some(&view.local().id)
 /// }
 /// ```
 pub fn key_owner<'a>(key: impl AsRef<[u8]>, nodes: impl IntoIterator<Item = &'a NodeId>) -> Option<&'a NodeId> {
@@ -47,7 +48,7 @@ pub fn key_owners<'a>(
 }
 
 /// Returns a value that is lowest for the owner. Users place their data by it, so it must never change.
-fn rank(key: u64, node: &NodeId) -> (Reverse<u64>, &NodeId) {
+pub(crate) fn rank(key: u64, node: &NodeId) -> (Reverse<u64>, &NodeId) {
     (Reverse(mix(node.to_hash().0 ^ key)), node)
 }
 

@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-use rpcnet_cluster::{ClusterClient, ClusterMembership, ClusterServer, Quorum};
+use rpcnet_cluster::{ClusterClient, ClusterMembership, ClusterServer, Quorum, Voters};
 use tokio::{
     task::JoinSet,
     time::{Instant, interval, sleep},
@@ -85,11 +85,12 @@ impl Candidate {
 /// Requests leases while this node's name sorts first among all nodes that are alive.
 async fn apply(cluster: &ClusterMembership, client: ClusterClient, leader_until: &Mutex<Instant>) {
     let (quorum, name) = (Quorum::majority_of(NODES.len()), cluster.local_node_id().to_string());
+    let voters = Voters::new(NODES);
     let mut ticks = interval(LEASE / 5);
     loop {
         ticks.tick().await;
         let alive = cluster.alive_nodes();
-        if !cluster.has_quorum(quorum) || alive.first().is_none_or(|first| first.id != *cluster.local_node_id()) {
+        if !cluster.has_majority(&voters) || alive.first().is_none_or(|first| first.id != *cluster.local_node_id()) {
             continue;
         }
         // The lease is measured from the time of the request, so that it expires on this node before it expires on the

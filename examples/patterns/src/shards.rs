@@ -1,16 +1,13 @@
 //! The keys of a store are distributed over nodes that all have the same role. Each key belongs to one node, and a
 //! leaving node hands its keys over to the others.
 //!
-//! With `key_owner`, adding or removing a node moves only that node's share of the keys. Nodes learn about changes at
+//! Calls go to the owner of their key. Adding or removing a node moves only that node's share of the keys. Nodes learn about changes at
 //! different times. Until all nodes know about a change, some may look for a key on its former owner, and not find it.
 //! That is acceptable for a cache. A database needs replicas and a consensus protocol: see `examples/replicated-store`.
 
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::{
-        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     time::UNIX_EPOCH,
 };
 
@@ -47,7 +44,6 @@ struct Shard(Arc<State>);
 #[derive(Default)]
 struct State {
     entries: Mutex<Entries>,
-    is_leaving: AtomicBool,
     /// The node's cluster membership and client, which are set once the node has started.
     cluster: OnceLock<(ClusterMembership, ClusterClient)>,
 }
@@ -71,7 +67,7 @@ impl Store for Shard {
             self.entries().entry(key).and_modify(|old| *old = entry.clone().max(old.clone())).or_insert(entry);
         }
         // If this node is leaving, passes the new entries on, because other nodes may not know yet that it is leaving.
-        if self.0.is_leaving.load(Ordering::Acquire) {
+        if self.0.cluster.get().is_some_and(|(cluster, _)| cluster.view().local().draining) {
             self.hand_over().await?;
         }
         Ok(())
@@ -81,32 +77,22 @@ impl Store for Shard {
 impl Shard {
     /// Returns a client for the node that owns a key.
     fn owner(&self, key: &str) -> Result<StoreClient<ClusterChannel>, HandlerError> {
-        self.owner_id(key).and_then(|owner| self.client_of(&owner)).map_err(HandlerError::unavailable)
-    }
-
-    fn client_of(&self, node: &NodeId) -> Result<StoreClient<ClusterChannel>, &'static str> {
-        let (_, client) = self.0.cluster.get().ok_or("the node is starting")?;
-        Ok(StoreClient::new(client.channel_to(node)))
-    }
-
-    fn owner_id(&self, key: &str) -> Result<NodeId, &'static str> {
-        let (cluster, _) = self.0.cluster.get().ok_or("the node is starting")?;
-        let is_leaving = self.0.is_leaving.load(Ordering::Acquire);
-        let view = cluster.view();
-        let staying = view.members().filter(|node| !(node.draining || is_leaving && node.id == view.local().id));
-        key_owner(key, staying.map(|node| &node.id)).cloned().ok_or("no node is left")
+        let (_, client) = self.0.cluster.get().ok_or_else(|| HandlerError::unavailable("the node is starting"))?;
+        Ok(StoreClient::new(client.channel("").to_owner_of(key)))
     }
 
     /// Sends all entries that belong to other nodes to their owners.
     async fn hand_over(&self) -> Outcome {
-        let (cluster, _) = self.0.cluster.get().ok_or("the node is starting")?;
-        let mut moved = BTreeMap::<NodeId, Entries>::new();
+        let (cluster, client) = self.0.cluster.get().ok_or("the node is starting")?;
+        let view = cluster.view();
+        let staying = || view.members().filter(|node| !node.draining).map(|node| &node.id);
+        let mut moved = BTreeMap::<&NodeId, Entries>::new();
         for (key, value) in self.entries().clone() {
-            moved.entry(self.owner_id(&key)?).or_default().insert(key, value);
+            moved.entry(key_owner(&key, staying()).ok_or("no node is left")?).or_default().insert(key, value);
         }
         moved.remove(cluster.local_node_id());
         for (owner, entries) in moved {
-            self.client_of(&owner)?.put_here(entries.clone()).await?;
+            StoreClient::new(client.channel_to(owner)).put_here(entries.clone()).await?;
             // Entries that were written in the meantime stay until the next hand-over.
             self.entries().retain(|key, entry| entries.get(key) != Some(entry));
         }
@@ -150,7 +136,8 @@ pub(crate) async fn run() -> Outcome {
     say(format!("keys of each node: {:?}", sizes(&nodes)))?;
 
     let (shard, server) = nodes.remove(1);
-    shard.0.is_leaving.store(true, Ordering::Release);
+    server.cluster().set_draining(true);
+    server.cluster().wait_until(|view| view.local().draining).await?;
     shard.hand_over().await?;
     server.shutdown(std::time::Duration::from_secs(5)).await;
     wait_for_members(&nodes).await?;

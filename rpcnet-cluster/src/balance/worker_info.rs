@@ -33,6 +33,8 @@ pub struct WorkerInfo {
     pub degraded: bool,
     /// Whether the worker is draining: it completes the calls in flight, but accepts no new ones.
     pub draining: bool,
+    /// Whether gossip has declared the worker failed, although its connection still answers.
+    pub(crate) is_declared_failed: bool,
     /// The cluster node that the server must identify itself as, since another node may have taken over the address.
     /// `None` if the source does not know the node.
     pub(crate) node: Option<NodeIdHash>,
@@ -54,6 +56,7 @@ impl WorkerInfo {
             suspect: false,
             degraded: false,
             draining: false,
+            is_declared_failed: false,
             node: None,
             dialed_in: None,
             target: None,
@@ -120,6 +123,7 @@ impl From<&Node> for WorkerInfo {
             suspect: node.state() == MemberState::Suspect,
             degraded: node.degraded,
             draining: node.draining,
+            is_declared_failed: false,
             node: Some(node.id.to_hash()),
             dialed_in: None,
             target: None,

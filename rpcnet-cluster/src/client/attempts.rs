@@ -26,6 +26,7 @@ use crate::{
 
 /// The attempts of one call, and the state that determines whether there are further attempts.
 pub(super) struct Attempts<'a> {
+    pub(super) channel: &'a ClusterChannel,
     shared: &'a Shared,
     /// The workers that the call may go to.
     pub(super) group: &'a Group,
@@ -41,6 +42,8 @@ pub(super) struct Attempts<'a> {
     pub(super) state: RetryState,
     /// The worker for the next attempt, if the call has a permit of one.
     pub(super) next: Option<(Picked, Permit)>,
+    /// The version of the cluster's view that the caller may have seen. It is read when it is first needed.
+    pub(super) view_version: Option<u64>,
     /// The last time read from the clock, as a [`Time`] for load balancing and as an [`Instant`].
     pub(super) now: Time,
     pub(super) instant: Instant,
@@ -77,6 +80,7 @@ impl<'a> Attempts<'a> {
         let group = &**channel.group()?;
         let now = shared.time(instant);
         Ok(Self {
+            channel,
             shared,
             group,
             method,
@@ -87,6 +91,7 @@ impl<'a> Attempts<'a> {
             may_repeat,
             state: RetryState::default(),
             next: None,
+            view_version: None,
             now,
             instant,
         })
@@ -95,7 +100,7 @@ impl<'a> Attempts<'a> {
     /// Restores the last error of a streaming call, and the workers at which it has already failed.
     pub(super) fn resume(&mut self, call: &StreamingCall) {
         if let Some(failure) = call.last_error() {
-            self.state.resume(TriedWorkers::of_keys(call.failed_at()), failure);
+            self.state.resume(self.channel.avoided_after(call, failure), failure);
         }
     }
 
@@ -174,11 +179,15 @@ impl<'a> Attempts<'a> {
         self.state.on_refused(&picked.worker, reason, false);
         let tried = self.state.tried();
         let has_other = tried.keys().len() < self.shared.settings.attempts_max as usize
-            && self.group.snapshot().availability(self.version_id, tried) == Availability::Available;
+            && self.availability(tried) == Availability::Available;
         if !has_other {
             self.state.reset_skipped();
         }
         has_other
+    }
+
+    fn availability(&self, tried: &TriedWorkers) -> Availability {
+        self.channel.availability_in(&self.group.snapshot(), self.version_id, tried)
     }
 
     /// Records that the call was not sent to this worker.
@@ -201,7 +210,11 @@ impl<'a> Attempts<'a> {
     /// Records that an attempt failed after it was sent.
     pub(super) fn on_failure(&mut self, picked: &Picked, reason: RpcError) {
         self.refresh_clock();
+        let may_return = self.channel.may_return_after(&reason);
         self.state.on_failure(&picked.worker, reason);
+        if may_return {
+            self.state.forget_failed_workers();
+        }
     }
 
     /// Makes skipped workers available again, since they may have recovered in the meantime.
@@ -213,8 +226,7 @@ impl<'a> Attempts<'a> {
     /// Returns whether a failed call may be retried. The retry budget is checked last, because this check consumes a
     /// retry.
     pub(super) fn may_retry(&self) -> bool {
-        let has_candidates =
-            || self.group.snapshot().availability(self.version_id, self.state.failed()) != Availability::Exhausted;
+        let has_candidates = || self.availability(self.state.failed()) != Availability::Exhausted;
         let has_budget = || self.group.resilience.try_retry(self.version_id, self.now, self.state.last_failure());
         self.has_attempts_left() && has_candidates() && has_budget()
     }

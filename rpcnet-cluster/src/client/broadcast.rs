@@ -6,7 +6,7 @@ use futures::future::join_all;
 use rpcnet::{__internal::timing::timeout_at, RpcError};
 use tokio::time::Instant;
 
-use super::channel::ClusterChannel;
+use super::{channel::ClusterChannel, verdicts::matching};
 use crate::{Filter, NodeId};
 
 impl ClusterChannel {
@@ -55,9 +55,11 @@ impl ClusterChannel {
         let group = self.group()?;
         let shared = self.shared();
         let mut changes = group.changes();
+        let view_version = shared.source.view_version();
         let is_known = |_: &u64| {
             let unconnected = &group.snapshot().unconnected;
-            unconnected.is_closed || unconnected.known && (unconnected.matching > 0 || !self.wait_for_ready())
+            let is_current = unconnected.known && unconnected.view_version >= view_version;
+            unconnected.is_closed || is_current && (unconnected.matching > 0 || !self.wait_for_ready())
         };
         // After the timeout, the error below names the reason.
         drop(timeout_at(Instant::now() + shared.config.timeout(), changes.wait_for(is_known)).await);
@@ -65,11 +67,10 @@ impl ClusterChannel {
         if unconnected.is_closed {
             return Err(super::closed());
         }
-        let all = shared.workers.load();
-        let matching = all.iter().filter(|worker| group.filter.matches_worker(worker));
-        let workers: Vec<_> = matching.map(|worker| worker.id().clone()).collect();
+        let matching = matching(&shared.workers.load(), &group.filter);
+        let workers: Vec<_> = matching.iter().map(|worker| worker.id().clone()).collect();
         if workers.is_empty() {
-            return Err(unconnected.error(&group.filter, shared.source.problem()));
+            return Err(super::no_worker(unconnected.reason(&group.filter, shared.source.problem())));
         }
         Ok(workers)
     }

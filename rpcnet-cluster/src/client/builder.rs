@@ -24,6 +24,7 @@ use crate::{
 /// | choice of workers | [`with_zone`](Self::with_zone), [`with_subset`](Self::with_subset) |
 /// | slow workers | [`with_hedging`](Self::with_hedging), [`with_max_hedge_ratio`](Self::with_max_hedge_ratio), [`with_connect_timeout`](Self::with_connect_timeout) |
 /// | overload | [`with_retry_budget`](Self::with_retry_budget), [`with_load_shedding`](Self::with_load_shedding) |
+/// | failed workers | [`with_abort_on_node_failure`](Self::with_abort_on_node_failure) |
 /// | monitoring | [`with_observer`](Self::with_observer) |
 #[must_use = "the client does nothing until `start()` is called"]
 pub struct ClusterClientBuilder<S> {
@@ -40,6 +41,7 @@ pub(super) struct Settings {
     pub(super) candidates: CandidateOptions,
     pub(super) attempts_max: u32,
     pub(super) connect_timeout: Option<Duration>,
+    pub(super) aborts_on_node_failure: bool,
     pub(super) resilience: ResilienceSettings,
     pub(super) hedging: bool,
     /// The fraction of calls that may be hedged.
@@ -54,6 +56,7 @@ impl Default for Settings {
             candidates: CandidateOptions::default(),
             attempts_max: 3,
             connect_timeout: None,
+            aborts_on_node_failure: false,
             resilience: ResilienceSettings::default(),
             hedging: false,
             hedge_share: HEDGE_SHARE,
@@ -150,6 +153,16 @@ impl<S: WorkerSource> ClusterClientBuilder<S> {
         self
     }
 
+    /// Sets whether calls in flight end when gossip declares their worker failed (default: false).
+    ///
+    /// They then fail with [`Executed::Maybe`](rpcnet::Executed::Maybe), and are retried if that is safe. The worker gets
+    /// no further calls, even if it answers. By default, calls wait until their deadline or the loss of their
+    /// connection, because the worker may only be paused.
+    pub fn with_abort_on_node_failure(mut self, abort: bool) -> Self {
+        self.settings.aborts_on_node_failure = abort;
+        self
+    }
+
     /// Sets an observer for attempts and workers (default: none).
     pub fn with_observer(mut self, observer: impl ClientObserver) -> Self {
         self.settings.observer = Some(Box::new(observer));
@@ -180,6 +193,7 @@ impl<S> fmt::Debug for ClusterClientBuilder<S> {
             .field("attempts_max", &self.settings.attempts_max)
             .field("candidates", &self.settings.candidates)
             .field("connect_timeout", &self.settings.connect_timeout)
+            .field("aborts_on_node_failure", &self.settings.aborts_on_node_failure)
             .field("resilience", &self.settings.resilience)
             .field("hedging", &self.settings.hedging)
             .field("hedge_share", &self.settings.hedge_share)

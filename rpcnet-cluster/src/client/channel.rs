@@ -17,6 +17,7 @@ use rpcnet::{
 use super::{
     attempts::Attempts,
     directors::is_last_refusal,
+    owner::OwnedKey,
     shared::{Handle, Shared},
     worker_group::{Group, Picked, Snapshot},
 };
@@ -41,7 +42,15 @@ struct Inner {
     /// The workers that match the filter. If the filter is invalid, every call fails with the error.
     group: Result<Arc<Group>, FilterError>,
     balancer: Arc<dyn Balancer>,
-    key: Option<u64>,
+    key: Key,
+}
+
+/// The key that ties the calls of a channel to one worker.
+#[derive(Clone, Copy)]
+enum Key {
+    None,
+    Affinity(u64),
+    Owned(OwnedKey),
 }
 
 impl ClusterChannel {
@@ -58,7 +67,7 @@ impl ClusterChannel {
 
     fn of(handle: Arc<Handle>, group: Result<Arc<Group>, FilterError>) -> Self {
         let balancer = Arc::clone(&handle.shared.settings.balancer);
-        Self { inner: Arc::new(Inner { handle, group, balancer, key: None }) }
+        Self { inner: Arc::new(Inner { handle, group, balancer, key: Key::None }) }
     }
 
     /// Returns a channel that sends all its calls to one worker, which [`LoadBalancingStrategy::Affinity`] chooses by
@@ -66,9 +75,39 @@ impl ClusterChannel {
     /// cache data. If the worker has no free slot, a call waits for it for a limited time.
     #[must_use]
     pub fn with_affinity(&self, key: impl AsRef<[u8]>) -> Self {
-        let key = Some(affinity_key(key.as_ref()));
+        let key = Key::Affinity(affinity_key(key.as_ref()));
         let balancer = Arc::new(LoadBalancingStrategy::Affinity);
         Self { inner: Arc::new(Inner { key, balancer, ..Inner::clone(&self.inner) }) }
+    }
+
+    /// Returns a channel to the worker that owns `key`: its [`key_owner`](crate::key_owner) among this channel's workers
+    /// that are not draining. The channel is cheap, and shares the client's connections.
+    ///
+    /// Each attempt goes to the current owner. With gossip, that is the owner in the [view](crate::View), which changes
+    /// only when a node joins, drains, leaves or fails. Strategies, subsets and the workers' load have no effect.
+    ///
+    /// | the owner | calls |
+    /// |---|---|
+    /// | drains | complete there if they have started, and otherwise go to the next owner |
+    /// | is busy or silent | wait for it, or for the next owner |
+    /// | is unreachable | wait for it, or for gossip's verdict; fail with another source or with [`with_fail_fast`](rpcnet::ClientConfigBuilder::with_fail_fast) |
+    /// | is lost while it has the call | are repeated at the next or the restarted owner if they are `idempotent` |
+    ///
+    /// ```
+    /// # #[rpcnet::service]
+    /// # pub trait Cache { async fn get(&self, key: String) -> Option<String>; }
+    /// # async fn example(cluster: rpcnet_cluster::ClusterClient) -> Result<(), Box<dyn std::error::Error>> {
+    /// let shards = cluster.channel("role=shard");
+    /// let value = CacheClient::new(shards.to_owner_of("user/42")).get("user/42".into()).await?;
+    /// # Ok(()) }
+    /// ```
+    #[must_use]
+    pub fn to_owner_of(&self, key: impl AsRef<[u8]>) -> Self {
+        let mut inner = Inner { key: Key::Owned(OwnedKey::new(key.as_ref())), ..Inner::clone(&self.inner) };
+        if self.shared().settings.candidates.subset.is_some() {
+            inner.group = inner.group.map(|group| self.shared().group_for_call(group.filter.without_subset()));
+        }
+        Self { inner: Arc::new(inner) }
     }
 
     /// Returns a channel to this channel's workers whose tag `name` is `value`.
@@ -197,6 +236,9 @@ impl ClusterChannel {
             return Some((next, Some(admitted)));
         }
         let snapshot = attempts.group.snapshot();
+        if attempts.awaits_other_worker(&snapshot) {
+            return None;
+        }
         if let Some(kind) = attempts.kind {
             attempts.shunned = snapshot.candidates().shunned_for(kind, &attempts.request(&snapshot));
         }
@@ -212,8 +254,10 @@ impl ClusterChannel {
 
     #[inline]
     pub(super) fn pick_from(&self, snapshot: &Snapshot, mut request: PickRequest<'_>) -> Option<Picked> {
-        if let Some(key) = self.inner.key {
-            request = request.with_affinity_key(key);
+        match self.inner.key {
+            Key::None => {}
+            Key::Affinity(key) => request = request.with_affinity_key(key),
+            Key::Owned(key) => return snapshot.connected_owner(key).filter(|it| !request.avoids(&it.worker)).cloned(),
         }
         snapshot.pick(&*self.inner.balancer, &request)
     }
@@ -223,13 +267,23 @@ impl ClusterChannel {
     }
 
     pub(super) fn affinity_key(&self) -> Option<u64> {
-        self.inner.key
+        match self.inner.key {
+            Key::Affinity(key) => Some(key),
+            Key::None | Key::Owned(_) => None,
+        }
+    }
+
+    pub(super) fn owned_key(&self) -> Option<OwnedKey> {
+        match self.inner.key {
+            Key::Owned(key) => Some(key),
+            Key::None | Key::Affinity(_) => None,
+        }
     }
 
     /// Returns the kind of a call for the breakers of methods, or `None` if it has a session. The failures of a session
     /// gather at one worker, also if they are polls that end by their timeout.
     pub(super) fn kind_of(&self, method_id: u64, timeout: Duration) -> Option<CallKind> {
-        self.inner.key.is_none().then(|| CallKind::new(method_id, timeout))
+        matches!(self.inner.key, Key::None).then(|| CallKind::new(method_id, timeout))
     }
 
     pub(super) fn wait_for_ready(&self) -> bool {
@@ -286,7 +340,11 @@ impl RawChannel for ClusterChannel {
     }
 
     fn outlook(&self, method_id: u64, version_id: u64) -> Outlook {
-        self.group().map_or(Outlook::Stalled, |group| group.snapshot().outlook(method_id, version_id))
+        let Ok(group) = self.group() else { return Outlook::Stalled };
+        match self.owned_key() {
+            Some(key) => group.snapshot().outlook_of_owner(key, method_id),
+            None => group.snapshot().outlook(method_id, version_id),
+        }
     }
 }
 

@@ -23,6 +23,9 @@ pub(super) struct Preference {
 impl ClusterChannel {
     /// Returns the preference of a call whose worker has no slot for it.
     pub(super) fn preference(&self, picked: &Picked, attempts: &Attempts<'_>, waiter: &Waiter) -> Option<Preference> {
+        if self.owned_key().is_some() {
+            return None;
+        }
         let connection = &picked.connection;
         let slot_interval = connection.slot_interval(waiter).filter(|_| !connection.is_stuck_for(waiter))?;
         let strategy = self.balancer().as_built_in();
@@ -70,7 +73,7 @@ impl ClusterChannel {
     ///
     /// Returns the keys of the workers that it would use instead.
     pub(super) fn check_accepted(&self, offered: &Picked, attempts: &Attempts<'_>) -> Result<(), Vec<u64>> {
-        if self.balancer().as_built_in().is_some() {
+        if self.balancer().as_built_in().is_some() || self.owned_key().is_some() {
             return Ok(());
         }
         let snapshot = attempts.group.snapshot();

@@ -20,30 +20,33 @@ use super::{
     connection::{ConnectionEvent, ConnectionState, Connector, Endpoint, FirstAttempts, WorkerListener},
     observer::WorkerEvent,
     shared::{BREAKER_CHECK_INTERVAL, Shared},
-    worker_group::Group,
+    verdicts::matching,
+    worker_group::{Group, Unconnected},
 };
 use crate::{
     NodeId,
-    balance::{Worker, WorkerTracker},
+    balance::{CandidateOptions, Worker, WorkerTracker},
     change_log::log_change,
     discovery::KnownWorkers,
 };
 
 /// Manages the statistics and connections of all workers, and updates the groups from which calls pick a worker.
 pub(super) struct ConnectionManager {
-    shared: Arc<Shared>,
+    pub(super) shared: Arc<Shared>,
     known: KnownWorkers,
     /// Whether a list of the source has been applied. `known` may already hold one that has not.
     has_list: bool,
+    /// The version of a view of the cluster that the applied list includes.
+    view_version: u64,
     pool: WorkerTracker,
     /// The workers that were ejected at the last check, because too many of their calls had failed.
     ejected: HashSet<NodeId>,
-    workers: Vec<Worker>,
+    pub(super) workers: Vec<Worker>,
     connections: RepeatableMap<NodeId, ManagedConnection>,
     /// Includes absent workers, so that a node can't reset its backoff by leaving the cluster and joining again.
     first_attempts: RepeatableMap<NodeId, FirstAttempts>,
     /// The established connections, and released ones that still have calls in flight.
-    open: Vec<Weak<Connection>>,
+    pub(super) open: Vec<(NodeId, Weak<Connection>)>,
     /// The id that was assigned to the last new connection.
     last_id: u64,
     /// Events that the observer has not seen yet.
@@ -72,6 +75,7 @@ impl ConnectionManager {
             shared,
             known,
             has_list: false,
+            view_version: 0,
             pool,
             ejected: HashSet::new(),
             workers: Vec::new(),
@@ -97,12 +101,19 @@ impl ConnectionManager {
                     // The source has ended, so the client keeps using the last known workers.
                     Err(_) => { source_lives = false; continue; }
                 },
+                () = shared.source.has_reported.notified() => {
+                    if self.view_version == shared.source.reported_version() { continue; }
+                    self.on_workers_changed();
+                }
                 Some(event) = self.events.1.recv() => {
                     let mut changes = self.on_connection_event(event);
                     while let Ok(event) = self.events.1.try_recv() {
                         changes |= self.on_connection_event(event);
                     }
                     if !changes { self.report_events(); continue; }
+                    if self.workers.iter().any(|worker| worker.info().is_declared_failed) {
+                        self.on_workers_changed();
+                    }
                 }
                 () = shared.outdated.notified() => {}
                 () = shared.closing() => return self.close().await,
@@ -127,7 +138,7 @@ impl ConnectionManager {
             self.on_connection_event(event);
         }
         self.unreported.clear();
-        let open: Vec<_> = self.open.iter().filter_map(Weak::upgrade).collect();
+        let open: Vec<_> = self.open.iter().filter_map(|(_, open)| open.upgrade()).collect();
         self.connections.clear();
         let limit = self.shared.config.timeout();
         let reason = super::closed().with_executed(Executed::Maybe);
@@ -136,9 +147,10 @@ impl ConnectionManager {
 
     /// Applies the current list of workers from the source.
     fn on_workers_changed(&mut self) {
+        self.view_version = self.shared.source.reported_version();
         let infos = self.known.borrow_and_update().clone();
         self.has_list = infos.is_some();
-        let infos = infos.unwrap_or_default();
+        let infos = self.apply_verdicts(infos.unwrap_or_default());
         let mut old = std::mem::take(&mut self.connections);
         for info in &infos {
             let endpoint = Endpoint::of(info);
@@ -169,7 +181,14 @@ impl ConnectionManager {
             self.first_attempts.retain(|id, _| self.connections.contains_key(id));
         }
         self.workers = self.pool.set_workers(self.shared.now(), infos).to_vec();
-        self.shared.workers.store(Arc::new(self.workers.clone()));
+        let is_usable = |worker: &&Worker| {
+            !worker.info().is_declared_failed || matches!(self.state_of(worker.id()), ConnectionState::Connected(_))
+        };
+        self.shared.workers.store(Arc::new(self.workers.iter().filter(is_usable).cloned().collect()));
+    }
+
+    pub(super) fn state_of(&self, worker: &NodeId) -> &ConnectionState {
+        self.connections.get(worker).map_or(&ConnectionState::Idle, |connection| &connection.state)
     }
 
     /// Applies a connection event, and returns whether the groups need an update. A repetition of the same failure
@@ -190,10 +209,10 @@ impl ConnectionManager {
         if let ConnectionState::Connected(established) = &event.state {
             let is_new = !connection.state.connection().is_some_and(|before| Arc::ptr_eq(before, established));
             if self.open.len() > 2 * connections {
-                self.open.retain(|connection| connection.strong_count() > 0);
+                self.open.retain(|(_, connection)| connection.strong_count() > 0);
             }
             if is_new && connection.endpoint.owns_connections() {
-                self.open.push(Arc::downgrade(established));
+                self.open.push((event.worker.clone(), Arc::downgrade(established)));
             }
             // The old statistics are discarded even for the first connection, because the source may have removed the
             // worker and then reported it again.
@@ -240,7 +259,9 @@ impl ConnectionManager {
     fn update_groups(&mut self) {
         let groups = self.shared.groups();
         let members: Vec<_> = groups.values().map(|group| (group, self.members(group))).collect();
-        let wanted: HashSet<_> = members.iter().flat_map(|(_, workers)| workers).map(Worker::id).collect();
+        let failed = self.workers.iter().filter(|worker| worker.info().is_declared_failed);
+        let wanted: HashSet<_> =
+            members.iter().flat_map(|(_, workers)| workers).chain(failed).map(Worker::id).collect();
         for worker in &self.workers {
             match self.connections.get_mut(worker.id()) {
                 Some(connection) if connection.task.is_none() && wanted.contains(worker.id()) => {
@@ -264,20 +285,23 @@ impl ConnectionManager {
             let connection = self.connections.get(worker.id());
             worker.stats().set_unreachable(connection.is_some_and(ManagedConnection::is_lost));
         }
+        // The members are already a subset where one applies.
+        let options = CandidateOptions { subset: None, ..self.shared.settings.candidates.clone() };
         self.shared.update_open_groups(|| {
             for (group, workers) in &members {
                 let connections =
                     workers.iter().filter_map(|worker| Some((worker, &self.connections.get(worker.id())?.state)));
-                group.update(connections, self.has_list, &self.shared.settings.candidates);
+                let known =
+                    Unconnected { known: self.has_list, view_version: self.view_version, ..Unconnected::default() };
+                group.update(connections, known, &options);
             }
         });
     }
 
     /// Returns the workers of a group, including unconnected ones.
     fn members(&self, group: &Group) -> Vec<Worker> {
-        let mut members: Vec<_> =
-            self.workers.iter().filter(|worker| group.filter.matches_worker(worker)).cloned().collect();
-        if let Some(subset) = &self.shared.settings.candidates.subset {
+        let mut members = matching(&self.shared.workers.load(), &group.filter);
+        if let Some(subset) = self.shared.settings.candidates.subset.as_ref().filter(|_| !group.filter.ignores_subset) {
             subset.apply(&mut members);
         }
         members

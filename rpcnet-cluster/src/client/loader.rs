@@ -80,6 +80,7 @@ impl<S: WorkerSource> ClusterClientBuilder<S> {
             ("hedging", |builder, value| Ok(builder.with_hedging(value.parse()?))),
             ("max_hedge_ratio", |builder, value| Ok(builder.with_max_hedge_ratio(value.parse()?))),
             ("load_shedding", |builder, value| Ok(builder.with_load_shedding(value.parse()?))),
+            ("abort_on_node_failure", |builder, value| Ok(builder.with_abort_on_node_failure(value.parse()?))),
             ("connect_timeout", |builder, value| Ok(builder.with_connect_timeout(value.duration()?))),
         ],
     };

@@ -16,6 +16,7 @@ mod losses;
 mod missing_methods;
 mod observer;
 mod own_slot;
+mod owner;
 mod queue;
 mod resilience;
 mod retry_policy;
@@ -23,6 +24,7 @@ mod retry_state;
 mod shared;
 mod streaming;
 mod unary;
+mod verdicts;
 mod worker_group;
 
 use std::{fmt, sync::Arc, time::Duration};
@@ -133,9 +135,12 @@ use shared::{Handle, Shared};
 /// The client keeps one connection to each worker that matches at least one filter in use. It reconnects immediately
 /// after a loss, and then with a backoff of up to half a second. While it has not reached a cluster node at its current
 /// address, the backoff is up to 10 s. A filter is in use while a channel uses it. Afterwards, the client keeps the
-/// filter and its connections until there are 128 other filters.
+/// filter and its connections until there are 128 other filters. Channels to [one node](Self::channel_to) do not count.
 ///
-/// If a worker leaves the cluster or fails, or no filter or subset contains it any more, its connection accepts no new
+/// If gossip declares a worker failed while its connection answers, this node may only have lost its gossip. The client
+/// keeps that connection, and uses it if more than half of a channel's workers are in this state.
+///
+/// If a worker leaves the cluster or is gone, or no filter or subset contains it any more, its connection accepts no new
 /// calls and closes after the last one. If the source reports another [run](crate::WorkerInfo::generation) of a worker
 /// at the same address, the connection to the previous one closes immediately. Calls in flight then fail, and are
 /// retried as described above.
@@ -185,7 +190,8 @@ impl ClusterClient {
     /// channels of this client. While the node is unreachable, or the source does not list it, calls fail with
     /// [`ErrorKind::NoWorker`] as described for [retries](Self#retries). A unary call that was sent is not repeated.
     ///
-    /// Keep the channel. A client with more than 128 different channels closes the connections that none of them uses.
+    /// The connection stays open after the channel is dropped, for as long as the source lists the node. A node that
+    /// a [`ClusterEvent`](crate::ClusterEvent) has announced can be called at once.
     ///
     /// If the source is gossip, the client rejects another node that has taken over the address. With other sources,
     /// let TLS check that: set the worker's [`server_name`](crate::WorkerInfo::server_name).
@@ -242,7 +248,7 @@ impl ClusterClient {
 
     /// Returns all workers of the source, sorted by name, including unconnected ones.
     pub fn all_workers(&self) -> Vec<Worker> {
-        self.handle.shared.workers.load().to_vec()
+        verdicts::matching(&self.handle.shared.workers.load(), &Filter::any())
     }
 }
 
@@ -272,6 +278,10 @@ fn restarted(worker: &NodeId) -> RpcError {
 fn at_capacity(worker: &NodeId) -> RpcError {
     let message = format!("{worker} is at its concurrency limit");
     RpcError::of_channel(ErrorKind::Overloaded, Executed::No, message)
+}
+
+fn no_worker(reason: String) -> RpcError {
+    RpcError::of_channel(ErrorKind::NoWorker, Executed::No, reason)
 }
 
 fn closed() -> RpcError {

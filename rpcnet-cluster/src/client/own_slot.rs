@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use super::{
     channel::ClusterChannel,
+    owner::OwnedKey,
     streaming::StreamTracker,
     worker_group::{Group, Picked},
 };
@@ -30,12 +31,13 @@ impl ClusterChannel {
     ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
         let group = self.group()?;
         let sought = call.clone();
-        let picked = match timeout_at(Instant::now() + ANSWERS_AWAITED_FOR, find_slot(group, &sought)).await {
+        let key = self.owned_key();
+        let picked = match timeout_at(Instant::now() + ANSWERS_AWAITED_FOR, find_slot(group, key, &sought)).await {
             Ok(Some(picked)) => picked,
             Ok(None) | Err(_) => tokio::select! {
                 biased;
                 started = self.dispatch_stream(call, first) => return started,
-                picked = wait_for_slot(group, &sought) => picked,
+                picked = wait_for_slot(group, key, &sought) => picked,
             },
         };
         let tracker = StreamTracker::new(self, group, &picked, call);
@@ -56,21 +58,26 @@ impl ClusterChannel {
 }
 
 /// Asks all workers, because a director may have moved the stream without its caller's knowledge.
-async fn find_slot(group: &Group, call: &StreamingCall) -> Option<Picked> {
+async fn find_slot(group: &Group, key: Option<OwnedKey>, call: &StreamingCall) -> Option<Picked> {
     let ask = |member: Picked| async move { member.connection.has_slot_of(call).await.then_some(member) };
     // A director with slots of its own still has the slot of a stream that leaves it for lack of workers.
     let can_serve =
         |member: &&Picked| !member.lacks_workers(call.method_id()) && !call.failed_at().contains(&member.worker.key());
-    let answers: FuturesUnordered<_> = group.snapshot().members().iter().filter(can_serve).cloned().map(ask).collect();
+    let candidates = match key {
+        Some(key) => group.snapshot().connected_owner(key).cloned().into_iter().collect(),
+        None => group.snapshot().members().to_vec(),
+    };
+    let answers: FuturesUnordered<_> = candidates.iter().filter(can_serve).cloned().map(ask).collect();
+    drop(candidates);
     answers.filter_map(ready).next().await
 }
 
 /// Asks again whenever the workers change, since the stream's worker may be reconnecting.
-async fn wait_for_slot(group: &Group, call: &StreamingCall) -> Picked {
+async fn wait_for_slot(group: &Group, key: Option<OwnedKey>, call: &StreamingCall) -> Picked {
     let mut changes = group.changes();
     loop {
         tokio::select! {
-            Some(picked) = find_slot(group, call) => return picked,
+            Some(picked) = find_slot(group, key, call) => return picked,
             _ = changes.changed() => {}
         }
     }

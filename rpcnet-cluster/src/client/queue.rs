@@ -16,10 +16,11 @@ use super::{
     attempts::Attempts,
     channel::ClusterChannel,
     choice::Preference,
+    owner::OwnedKey,
     shared::Clock,
     worker_group::{Availability, Group, Picked},
 };
-use crate::balance::{CallKind, PickRequest, TriedWorkers};
+use crate::balance::{CallKind, PickRequest, TriedWorkers, Worker};
 
 /// A worker and its permit, or `None` if the call must pick again.
 type Found = Result<Option<(Picked, Permit)>, RpcError>;
@@ -44,7 +45,7 @@ impl ClusterChannel {
                     return Ok(());
                 }
             }
-            let reason = group.snapshot().unconnected.reason(&group.filter, self.shared().source.problem());
+            let reason = self.reason_without_worker(group);
             Err(attempts.state.with_last_peer(super::deadline_exceeded(&reason)))
         };
         let waited = group.queue.hold(&waiter, bytes, false, wait).await;
@@ -59,18 +60,38 @@ impl ClusterChannel {
         if snapshot.unconnected.is_closed {
             return Err(attempts.state.with_executed(super::closed()));
         }
-        let is_unknown = !snapshot.workers_without(attempts.version_id).is_empty();
-        let waits_for_new_workers = self.wait_for_ready() && !attempts.state.has_failed_worker() && !is_unknown;
-        match snapshot.availability(attempts.version_id, attempts.state.tried()) {
-            Availability::Available => Ok(true),
-            Availability::Pending => Ok(false),
-            Availability::Exhausted if waits_for_new_workers => Ok(false),
-            Availability::Exhausted => Err(match attempts.state.take_failure() {
-                Some(failure) if failure.kind() != ErrorKind::UnknownMethod => failure,
-                None if !is_unknown => snapshot.unconnected.error(&group.filter, self.shared().source.problem()),
-                _ => attempts.state.with_executed(snapshot.unknown_method(attempts.version_id, &group.filter)),
-            }),
+        if attempts.awaits_other_worker(&snapshot) {
+            return Ok(false);
         }
+        let lacking = snapshot.workers_without(attempts.version_id);
+        let is_unknown = match self.owned_key() {
+            Some(key) => snapshot.owner(key).is_some_and(|owner| lacking.contains(&owner.key())),
+            None => !lacking.is_empty(),
+        };
+        let waits_for_new_workers = self.wait_for_ready() && !attempts.state.has_failed_worker() && !is_unknown;
+        match self.availability_in(&snapshot, attempts.version_id, attempts.state.tried()) {
+            Availability::Available => return Ok(true),
+            Availability::Pending => return Ok(false),
+            Availability::Exhausted if attempts.is_ahead_of(&snapshot) => return Ok(false),
+            Availability::Exhausted => {}
+        }
+        if snapshot.workers().is_empty() {
+            self.shared().source.request_refresh();
+        }
+        if waits_for_new_workers {
+            return Ok(false);
+        }
+        Err(match attempts.state.take_failure() {
+            Some(failure) if failure.kind() != ErrorKind::UnknownMethod => failure,
+            None if !is_unknown => super::no_worker(self.reason_without_worker(group)),
+            _ => attempts.state.with_executed(snapshot.unknown_method(attempts.version_id, &group.filter)),
+        })
+    }
+
+    fn reason_without_worker(&self, group: &Group) -> String {
+        let snapshot = group.snapshot();
+        let of_owner = self.owned_key().and_then(|key| snapshot.problem_of_owner(key));
+        of_owner.unwrap_or_else(|| snapshot.unconnected.reason(&group.filter, self.shared().source.problem()))
     }
 
     /// Gets a permit of `picked` or another worker, and makes that the call's next worker. If it sets none, the call
@@ -152,6 +173,9 @@ impl ClusterChannel {
     }
 
     async fn wait_for_accepted(&self, attempts: &Attempts<'_>, waiter: &Waiter) -> Found {
+        if let Some(key) = self.owned_key() {
+            return self.wait_for_owner(key, attempts, waiter).await;
+        }
         let Some((offered, permit)) = self.wait_for(None, attempts, waiter).await? else { return Ok(None) };
         let mut changes = attempts.group.changes();
         let Err(accepted) = self.check_accepted(&offered, attempts) else { return Ok(Some((offered, permit))) };
@@ -161,6 +185,18 @@ impl ClusterChannel {
             found = self.wait_for(Some(accepted), attempts, waiter) => found,
             // The balancer may accept a new worker.
             _ = changes.changed() => Ok(None),
+        }
+    }
+
+    /// Waits for a permit of the key's owner, until the key has another one.
+    async fn wait_for_owner(&self, key: OwnedKey, attempts: &Attempts<'_>, waiter: &Waiter) -> Found {
+        let mut changes = attempts.group.changes();
+        let current_owner = || attempts.group.snapshot().owner(key).map(Worker::key);
+        let owner = current_owner();
+        tokio::select! {
+            biased;
+            _ = changes.wait_for(|_| current_owner() != owner) => Ok(None),
+            found = self.wait_for(Some(owner.into_iter().collect()), attempts, waiter) => found,
         }
     }
 

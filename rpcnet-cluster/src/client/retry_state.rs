@@ -108,6 +108,11 @@ impl RetryState {
         self.tried = *self.failed();
     }
 
+    /// Lets the workers that have failed the call count as skipped ones.
+    pub(super) fn forget_failed_workers(&mut self) {
+        self.failures().failed = TriedWorkers::NONE;
+    }
+
     /// Makes skipped workers available again, except for the worker that currently has the call.
     pub(super) fn reset_skipped_except(&mut self, worker: &Worker) {
         self.reset_skipped();

@@ -23,6 +23,7 @@ use super::{
     observer::{ClientObserver, WorkerEvent},
     queue::LineKey,
     resilience::Resilience,
+    verdicts::find,
     worker_group::Group,
 };
 use crate::{Filter, balance::Worker, discovery::SourceStatus, membership::Time};
@@ -46,7 +47,7 @@ pub(super) struct Shared {
     queue: Queue<LineKey>,
     /// Limits the additional attempts to connect, for all workers together.
     pub(super) hedge_permits: HedgePermits,
-    /// All workers, as last reported by the source.
+    /// All workers, as last reported by the source, and failed ones that still answer. Sorted by id.
     pub(super) workers: ArcSwap<Vec<Worker>>,
     pub(super) source: Arc<SourceStatus>,
     groups: ArcSwap<RepeatableMap<Filter, Arc<Group>>>,
@@ -142,9 +143,11 @@ impl Shared {
         if let Some(group) = groups.get(&filter) {
             return Arc::clone(group);
         }
-        let forget = groups.len() >= GROUPS_KEPT;
-        // Filters may come from requests, so their number must be limited.
-        let kept = groups.iter().filter(|(_, group)| !forget || Arc::strong_count(group) > 1);
+        // Filters may come from requests, so their number must be limited. The source limits the groups of one worker.
+        let workers = self.workers.load();
+        let is_listed = |filter: &Filter| filter.only_worker().is_some_and(|id| find(&workers, id).is_some());
+        let forget = groups.keys().filter(|filter| !is_listed(filter)).count() >= GROUPS_KEPT;
+        let kept = groups.iter().filter(|(filter, group)| !forget || Arc::strong_count(group) > 1 || is_listed(filter));
         let mut edited: RepeatableMap<_, _> = kept.map(|(filter, group)| (filter.clone(), Arc::clone(group))).collect();
         let resilience = Resilience::new(&self.settings.resilience, super::random());
         let group = Arc::new(Group::new(filter.clone(), resilience, self.queue.for_route(filter.to_string())));

@@ -23,7 +23,7 @@ use super::{
     worker_group::{Availability, Group, Picked},
 };
 use crate::{
-    balance::{CallGuard, CallKind, CallOutcome, TimedCall, TriedWorkers, Worker},
+    balance::{CallGuard, CallKind, CallOutcome, TimedCall, Worker},
     membership::Time,
 };
 
@@ -115,8 +115,9 @@ impl ClusterChannel {
     pub(super) fn try_retry_stream(&self, call: &mut StreamingCall, failure: &RpcError) -> bool {
         let (shared, Ok(group)) = (self.shared(), self.group()) else { return false };
         let has_attempts = (call.failed_at().len() as u32) < shared.settings.attempts_max;
-        let tried = TriedWorkers::of_keys(call.failed_at());
-        let has_candidates = group.snapshot().availability(call.version_id(), &tried) != Availability::Exhausted
+        let tried = self.avoided_after(call, failure);
+        let has_candidates = self.availability_in(&group.snapshot(), call.version_id(), &tried)
+            != Availability::Exhausted
             || (self.wait_for_ready() && tried.is_empty());
         if has_attempts && !has_candidates {
             // In a director, this call may resume the subscription of a client, which must outlast the outage.

@@ -44,8 +44,16 @@ pub(super) struct Snapshot {
     candidates: Candidates,
     /// The workers in `candidates` with their connections, in the same order.
     members: Box<[Picked]>,
+    /// All workers, whether connected or not.
+    listed: Box<[Listed]>,
     missing_methods: MissingMethodIndex,
     pub(super) unconnected: Unconnected,
+}
+
+/// A worker, and the error of the last attempt to connect if it is unreachable.
+pub(super) struct Listed {
+    pub(super) worker: Worker,
+    pub(super) failure: Option<RpcError>,
 }
 
 /// The workers of a group that are not connected.
@@ -53,6 +61,8 @@ pub(super) struct Snapshot {
 pub(super) struct Unconnected {
     /// Whether the source has reported its workers yet.
     pub(super) known: bool,
+    /// The version of a view of the cluster that the source's report includes, or 0 without gossip.
+    pub(super) view_version: u64,
     /// The number of matching workers, whether connected or not.
     pub(super) matching: usize,
     /// Workers that are silent, or whose first attempt to connect or to reconnect is in progress.
@@ -105,19 +115,20 @@ impl Group {
         self.set(Snapshot::without_workers(Unconnected { known: true, is_closed: true, ..Unconnected::default() }));
     }
 
-    /// Replaces the workers and the states of their connections.
+    /// Replaces the workers and the states of their connections. `unconnected` describes only the source.
     pub(super) fn update<'a>(
         &self,
         workers: impl Iterator<Item = (&'a Worker, &'a ConnectionState)>,
-        known: bool,
+        mut unconnected: Unconnected,
         options: &CandidateOptions,
     ) {
-        let mut unconnected = Unconnected { known, ..Unconnected::default() };
+        let mut listed = Vec::new();
         let mut missing_methods = MissingMethodIndex::default();
         let mut connected = Vec::new();
         let mut connections = HashMap::new();
         for (worker, connection) in workers {
             unconnected.matching += 1;
+            let mut failure = None;
             match connection {
                 ConnectionState::Connected(connection) if connection.is_open() => {
                     connected.push(worker.clone());
@@ -131,8 +142,10 @@ impl Group {
                     unconnected.connecting.push(worker.clone());
                     unconnected.silent.push(Arc::clone(connection.health()));
                 }
-                ConnectionState::Unreachable(error) => unconnected.failure = Some(error.clone()),
+                ConnectionState::Unreachable(error) => failure = Some(error.clone()),
             }
+            unconnected.failure = failure.clone().or(unconnected.failure);
+            listed.push(Listed { worker: worker.clone(), failure });
         }
         let candidates = Candidates::new(connected, options);
         // The members must be in the order of `candidates`, which may contain only a subset of the connected workers.
@@ -141,7 +154,7 @@ impl Group {
             Some(Arc::new(Member { worker: worker.clone(), connection }))
         });
         let members = members.collect();
-        self.set(Snapshot { candidates, members, missing_methods, unconnected });
+        self.set(Snapshot { candidates, members, listed: listed.into(), missing_methods, unconnected });
     }
 
     /// Returns when a worker was last lost.
@@ -201,12 +214,7 @@ impl Unconnected {
         if expected { Availability::Pending } else { Availability::Exhausted }
     }
 
-    /// Returns the error for a call that found no worker. `problem` is the reason that the source has reported.
-    pub(super) fn error(&self, filter: &Filter, problem: Option<String>) -> RpcError {
-        RpcError::of_channel(ErrorKind::NoWorker, Executed::No, self.reason(filter, problem))
-    }
-
-    /// Returns the reason why no worker is available.
+    /// Returns the reason why no worker is available. `problem` is the reason that the source has reported.
     pub(super) fn reason(&self, filter: &Filter, problem: Option<String>) -> String {
         let advice = |default: &str| problem.clone().unwrap_or_else(|| default.to_owned());
         if !self.known {
@@ -245,7 +253,13 @@ fn restriction(relation: &str, filter: &Filter) -> String {
 impl Snapshot {
     fn without_workers(unconnected: Unconnected) -> Self {
         let candidates = Candidates::new([], &CandidateOptions::default());
-        Self { candidates, members: Box::default(), missing_methods: MissingMethodIndex::default(), unconnected }
+        Self {
+            candidates,
+            members: Box::default(),
+            listed: Box::default(),
+            missing_methods: MissingMethodIndex::default(),
+            unconnected,
+        }
     }
 
     /// Returns the availability of workers that have this method and are not in `tried`.
@@ -280,6 +294,10 @@ impl Snapshot {
 
     pub(super) fn members(&self) -> &[Picked] {
         &self.members
+    }
+
+    pub(super) fn listed(&self) -> &[Listed] {
+        &self.listed
     }
 
     /// Returns whether a worker is healthy enough for a call, which has not tried it yet.

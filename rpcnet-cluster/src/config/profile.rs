@@ -74,6 +74,7 @@ impl Timing {
         settings.phi_window = self.health.history_size;
         settings.phi_deviation_min = self.health.min_std_deviation;
         settings.partition_majority_of = self.partition_majority_of;
+        settings.direct_load = true;
         settings
     }
 }

@@ -15,7 +15,7 @@ use crate::{ConfigError, NodeId, Seed, Tags, balance::WorkerInfo, environment};
 /// workers get no calls.
 ///
 /// The system's resolver does not return the TTL of its results, so the interval is set with
-/// [`with_interval`](Self::with_interval). The name is also resolved when the client loses a worker, at most once per
+/// [`with_interval`](Self::with_interval). The name is also resolved when the client loses a worker or a call finds none, at most once per
 /// second.
 #[derive(Clone, Debug)]
 pub struct DnsWorkers {

@@ -27,6 +27,7 @@ impl WorkerSource for WorkerRegistry {
 }
 
 async fn follow(cluster: &ClusterMembership, filter: &Filter, workers: &WorkerSink) {
+    workers.follow(cluster);
     let mut seen = None;
     // A hostile member can change its record hundreds of times per second, and the client checks all workers after each
     // report.
@@ -34,7 +35,7 @@ async fn follow(cluster: &ClusterMembership, filter: &Filter, workers: &WorkerSi
     // The loop ends when the node has left its cluster. The last known workers remain.
     while let Ok(view) = cluster.wait_until(|view| seen != Some(view.version())).await {
         seen = Some(view.version());
-        let serving = view.members().filter(|node| node.addr().port() != 0 && filter.matches(&node.tags));
+        let serving = view.members().filter(|node| node.has_server() && filter.matches(&node.tags));
         let serving: Vec<_> = serving.map(|node| WorkerInfo::from(&**node)).collect();
         match (serving.len(), view.member_count()) {
             (0, 0 | 1) => workers.set_empty("this node knows no other member: check its seeds and its cluster key"),
@@ -45,11 +46,14 @@ async fn follow(cluster: &ClusterMembership, filter: &Filter, workers: &WorkerSi
                 .set_empty(format_args!("none of the cluster's {members} members has a server and matches `{filter}`")),
             _ => workers.set(serving),
         }
+        workers.set_view_version(view.version());
         limiter.record();
         if let Some(next) = limiter.next_permitted() {
             sleep_until(next).await;
         }
     }
+    // No call must wait for another report.
+    workers.set_view_version(u64::MAX);
 }
 
 /// The average interval between reports while there are many changes.

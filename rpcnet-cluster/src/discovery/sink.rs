@@ -1,6 +1,13 @@
 //! The link between a source of workers and its client.
 
-use std::{fmt::Display, sync::Arc, time::Duration};
+use std::{
+    fmt::{self, Display},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 use tokio::{
@@ -8,7 +15,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::balance::WorkerInfo;
+use crate::{ClusterMembership, View, balance::WorkerInfo, node_state::NodeState};
 
 /// The sender through which a [`WorkerSource`](super::WorkerSource) reports its workers.
 #[derive(Debug)]
@@ -18,10 +25,22 @@ pub struct WorkerSink {
 }
 
 /// The state that a source shares with its client, apart from the workers.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct SourceStatus {
     problem: Mutex<Option<String>>,
     refresh: Notify,
+    /// The node whose view the source follows, if it uses gossip.
+    node: OnceLock<Arc<NodeState>>,
+    /// The version of the latest view that the source has reported.
+    reported: AtomicU64,
+    /// Notified when `reported` has changed, which the list of workers may not have.
+    pub(crate) has_reported: Notify,
+}
+
+impl fmt::Debug for SourceStatus {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SourceStatus").field("problem", &self.problem).finish_non_exhaustive()
+    }
 }
 
 // A panic cannot leave the status half changed.
@@ -31,6 +50,26 @@ impl SourceStatus {
     /// Asks the source to look for workers, because one was lost.
     pub(crate) fn request_refresh(&self) {
         self.refresh.notify_one();
+    }
+
+    /// Returns whether the source removes workers that stop answering gossip.
+    pub(crate) fn uses_gossip(&self) -> bool {
+        self.node.get().is_some()
+    }
+
+    /// Returns the current view, which the source may not have reported yet.
+    pub(crate) fn view(&self) -> Option<Arc<View>> {
+        self.node.get().map(|node| node.view())
+    }
+
+    /// Returns the version of the current view, or 0 without gossip.
+    pub(crate) fn view_version(&self) -> u64 {
+        self.node.get().map_or(0, |node| node.view_version())
+    }
+
+    /// Returns the version of a view that the list of workers includes. Read it before the list.
+    pub(crate) fn reported_version(&self) -> u64 {
+        self.reported.load(Ordering::Acquire)
     }
 
     /// Returns the reason why the source's list is empty or may be outdated.
@@ -84,6 +123,18 @@ impl WorkerSink {
     pub fn set(&self, workers: impl IntoIterator<Item = WorkerInfo>) {
         *self.status.problem.lock() = None;
         self.replace(workers);
+    }
+
+    /// Lets the client compare its workers with the view of `node`.
+    pub(super) fn follow(&self, node: &ClusterMembership) {
+        // A sink has only one source.
+        let _ = self.status.node.set(node.state());
+    }
+
+    /// Tells the client that the reported workers include the changes up to this version of the view.
+    pub(super) fn set_view_version(&self, version: u64) {
+        self.status.reported.store(version, Ordering::Release);
+        self.status.has_reported.notify_one();
     }
 
     fn replace(&self, workers: impl IntoIterator<Item = WorkerInfo>) {

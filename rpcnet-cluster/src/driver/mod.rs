@@ -59,6 +59,7 @@ pub(crate) fn start(config: &ClusterConfig, bulk: Option<&MembershipSyncService>
         Membership::new(settings.timing.core_settings(), identity, random_u64()?, Time::ZERO).map_err(refused)?;
     let desired = DesiredState {
         tags: settings.tags.clone(),
+        load: None,
         degraded: false,
         unhealthy: BTreeSet::new(),
         draining: false,
@@ -77,13 +78,8 @@ pub(crate) fn start(config: &ClusterConfig, bulk: Option<&MembershipSyncService>
     let (seeds, seeds_received) = mpsc::channel(4);
     let bulk_client = BulkClient::new(settings, Arc::clone(&shared)).map(Arc::new);
     let seed_resolver = Arc::new(SeedResolver::new(Arc::clone(&shared), bulk_client.clone()));
-    let seeds_task = SeedsTask::new(
-        settings.seeds.clone(),
-        seeds_received,
-        commands.downgrade(),
-        Arc::clone(&shared),
-        Arc::clone(&seed_resolver),
-    );
+    let seeds_task =
+        SeedsTask::new(settings.seeds.clone(), commands.downgrade(), Arc::clone(&shared), Arc::clone(&seed_resolver));
     let driver = Driver::new(
         socket,
         gate(settings)?,
@@ -97,7 +93,7 @@ pub(crate) fn start(config: &ClusterConfig, bulk: Option<&MembershipSyncService>
     if let Some(bulk) = bulk {
         bulk.attach(&shared, commands.downgrade(), gossip_address);
     }
-    tokio::spawn(driver.run(commands_received, tokio::spawn(seeds_task.run())));
+    tokio::spawn(driver.run(commands_received, tokio::spawn(seeds_task.run(seeds_received))));
     Ok(Started { shared, commands, seeds, seed_resolver })
 }
 

@@ -39,6 +39,7 @@ pub(crate) struct SeedResolver {
 type LookUp = Box<dyn Fn(Seed) -> BoxFuture<'static, Vec<SocketAddr>> + Send + Sync>;
 
 /// The addresses of some seeds.
+#[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct SeedAddresses {
     /// The addresses of the seeds that name a gossip port.
     pub(crate) gossip: BTreeSet<SocketAddr>,

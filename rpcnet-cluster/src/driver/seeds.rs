@@ -7,23 +7,27 @@ use std::{
     time::Duration,
 };
 
-use futures::{FutureExt, StreamExt};
+use futures::{FutureExt, StreamExt, future::join};
 use tokio::{sync::mpsc, time::sleep};
 
 use super::{
     Command, SeedResolver,
     seed_resolver::{Answer, SeedAddresses},
 };
-use crate::{Seed, node_state::NodeState};
+use crate::{Seed, client::unit, node_state::NodeState};
 
-/// Resolves the seeds at the start, whenever this node knows no other live node, and every minute.
+/// Resolves the seeds at the start and every minute. While a seed is missing, it starts with short pauses instead. While
+/// all are missing, it also watches their names.
 pub(super) struct SeedsTask {
     seeds: Vec<Seed>,
-    added: mpsc::Receiver<Vec<Seed>>,
     /// Weak, so that this task does not keep the driver running.
     commands: mpsc::WeakSender<Command>,
     shared: Arc<NodeState>,
     resolver: Arc<SeedResolver>,
+    /// The result of the latest lookup.
+    found: SeedAddresses,
+    /// The gossip addresses of the other seeds, as last passed to the driver.
+    sent: BTreeSet<SocketAddr>,
     /// The latest answer of each RPC server among the seeds.
     answers: BTreeMap<SocketAddr, Answer>,
     /// The number of consecutive lookups that have found only this node.
@@ -33,35 +37,72 @@ pub(super) struct SeedsTask {
 impl SeedsTask {
     pub(super) fn new(
         seeds: Vec<Seed>,
-        added: mpsc::Receiver<Vec<Seed>>,
         commands: mpsc::WeakSender<Command>,
         shared: Arc<NodeState>,
         resolver: Arc<SeedResolver>,
     ) -> Self {
-        Self { seeds, added, commands, shared, resolver, answers: BTreeMap::new(), lookups_alone: 0 }
+        let found = SeedAddresses::default();
+        let sent = BTreeSet::new();
+        Self { seeds, commands, shared, resolver, found, sent, answers: BTreeMap::new(), lookups_alone: 0 }
     }
 
-    pub(super) async fn run(mut self) {
+    /// Runs until the driver ends. `added` supplies further seeds.
+    pub(super) async fn run(mut self, mut added: mpsc::Receiver<Vec<Seed>>) {
         let mut pause = RETRY_MIN;
         loop {
             let is_retry = pause > RETRY_MIN;
-            if !self.seeds.is_empty() && !self.resolve_all(is_retry).await {
-                return;
+            match self.resolve_all(is_retry).await {
+                Round::Complete => {}
+                Round::Outdated => continue,
+                Round::Ended => return,
             }
-            let isolated = self.is_isolated();
-            // The first lookup that finds only this node resets the backoff. The next lookups then soon confirm that
-            // the node is the founder, and it becomes ready.
-            pause = if isolated && self.lookups_alone != 1 { (pause * 2).min(RETRY_MAX) } else { RETRY_MIN };
-            tokio::select! {
-                () = sleep(if isolated && !self.seeds.is_empty() { pause } else { REFRESH_INTERVAL }) => {}
-                added = self.added.recv() => match added {
-                    Some(added) => {
-                        self.add(added);
-                        pause = RETRY_MIN;
-                    }
+            let alive = self.alive_seeds();
+            let is_isolated = self.is_isolated();
+            pause = match () {
+                // The first lookup that finds only this node resets the backoff. The next lookups then soon confirm
+                // that the node is the founder, and it becomes ready.
+                () if is_isolated && self.lookups_alone == 1 => RETRY_MIN,
+                () if is_isolated => (pause * 2).min(RETRY_MAX),
+                () if alive < self.sent.len() => (pause * 2).min(REFRESH_INTERVAL),
+                () => REFRESH_INTERVAL,
+            };
+            let has_lost_seed = || self.alive_seeds() < alive || !is_isolated && self.is_isolated();
+            let changed = async {
+                tokio::select! {
+                    // The pause limits the lookups that the suspicions of a hostile member can cause.
+                    _ = join(view_changes_until(&self.shared, has_lost_seed), sleep(RETRY_MIN)) => {}
+                    () = self.names_change() => {}
+                }
+            };
+            let added = tokio::select! {
+                () = sleep(pause), if !self.seeds.is_empty() => continue,
+                () = changed, if !self.seeds.is_empty() => Vec::new(),
+                added = added.recv() => match added {
+                    Some(added) => added,
                     None => return,
                 },
-                () = becomes_isolated(&self.shared), if !isolated => {}
+            };
+            self.add(added);
+            pause = RETRY_MIN;
+        }
+    }
+
+    /// Returns the number of other seeds that are alive.
+    fn alive_seeds(&self) -> usize {
+        let view = self.shared.view();
+        view.members().filter(|node| node.is_alive() && self.sent.contains(&node.gossip_address)).count()
+    }
+
+    /// Waits until the names of the seeds have other addresses. Resolves them only while no seed is alive, because new
+    /// seeds join through a live one by themselves.
+    async fn names_change(&self) {
+        loop {
+            // It is enough that one member finds the new seeds.
+            let turns = self.shared.view().member_count().div_ceil(WATCHERS_MAX) as u32;
+            let interval = WATCH_INTERVAL * turns;
+            sleep(interval.mul_f64(0.5 + unit() / 2.0)).await;
+            if self.alive_seeds() == 0 && self.resolver.resolve(&self.seeds).await != self.found {
+                return;
             }
         }
     }
@@ -78,9 +119,13 @@ impl SeedsTask {
         self.shared.view().member_count() <= 1
     }
 
-    /// Resolves the seeds and passes their gossip addresses to the driver. Returns `false` if the driver has ended.
-    async fn resolve_all(&mut self, is_retry: bool) -> bool {
-        let SeedAddresses { gossip, rpc, are_self } = self.resolver.resolve(&self.seeds).await;
+    /// Resolves the seeds and passes their gossip addresses to the driver.
+    async fn resolve_all(&mut self, is_retry: bool) -> Round {
+        if self.seeds.is_empty() {
+            return Round::Complete;
+        }
+        self.found = self.resolver.resolve(&self.seeds).await;
+        let SeedAddresses { gossip, rpc, are_self } = self.found.clone();
         self.lookups_alone = if are_self { self.lookups_alone + 1 } else { 0 };
         if self.lookups_alone >= FOUNDER_LOOKUPS {
             self.shared.is_founder.store(true, Ordering::Relaxed);
@@ -97,12 +142,18 @@ impl SeedsTask {
         loop {
             self.answers.extend(arrived);
             let addrs = &gossip | &self.addresses_of_servers(is_retry);
-            if sent.as_ref() != Some(&addrs) && !self.send_addresses(&addrs).await {
-                return false;
+            if sent.as_ref() != Some(&addrs) && self.send_addresses(&addrs).await == Round::Ended {
+                return Round::Ended;
             }
             sent = Some(addrs);
-            let Some(next) = asked.next().await else { return true };
-            arrived = next;
+            arrived = tokio::select! {
+                biased;
+                next = asked.next() => match next {
+                    Some(next) => next,
+                    None => return Round::Complete,
+                },
+                () = self.names_change() => return Round::Outdated,
+            };
         }
     }
 
@@ -119,26 +170,41 @@ impl SeedsTask {
         addrs
     }
 
-    async fn send_addresses(&self, gossip: &BTreeSet<SocketAddr>) -> bool {
-        let others = gossip.iter().copied().filter(|addr| *addr != self.shared.gossip_addr);
-        let Some(commands) = self.commands.upgrade() else { return false };
-        commands.send(Command::Join(others.take(ADDRESSES_MAX).collect())).await.is_ok()
-    }
-}
-
-async fn becomes_isolated(shared: &NodeState) {
-    let mut changes = shared.changes();
-    while shared.view().member_count() > 1 {
-        if changes.changed().await.is_err() {
-            return;
+    async fn send_addresses(&mut self, gossip: &BTreeSet<SocketAddr>) -> Round {
+        let own = [self.shared.gossip_addr, self.shared.view().local().gossip_address];
+        self.sent = gossip.iter().copied().filter(|addr| !own.contains(addr)).take(ADDRESSES_MAX).collect();
+        let Some(commands) = self.commands.upgrade() else { return Round::Ended };
+        match commands.send(Command::Join(self.sent.iter().copied().collect())).await {
+            Ok(()) => Round::Complete,
+            Err(_) => Round::Ended,
         }
     }
 }
 
-/// How often to resolve the seeds again while other nodes are known.
+/// The result of resolving the seeds once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Round {
+    Complete,
+    /// The names have changed while their old addresses were asked.
+    Outdated,
+    /// The driver has ended.
+    Ended,
+}
+
+async fn view_changes_until(shared: &NodeState, condition: impl Fn() -> bool) {
+    // This cannot fail, because `shared` contains the sender.
+    let _ = shared.changes().wait_for(|_| condition()).await;
+}
+
+/// The longest pause between lookups while no seed is alive, in a cluster of up to [`WATCHERS_MAX`] nodes.
+const WATCH_INTERVAL: Duration = Duration::from_secs(1);
+/// Larger clusters make as many of these lookups in total as one of this size.
+const WATCHERS_MAX: usize = 8;
+/// How often to resolve the seeds again while all of them are alive.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
-/// The initial backoff between lookups while no other node is known.
+/// The initial backoff between attempts to reach a missing seed.
 const RETRY_MIN: Duration = Duration::from_millis(500);
+/// The longest backoff while no other node is known.
 const RETRY_MAX: Duration = Duration::from_secs(8);
 /// The number of consecutive lookups that must find only this node before it counts as the founder of the cluster. They
 /// take 3.5 s in total, so that DNS has time to learn of other nodes that start at the same time.
@@ -178,8 +244,14 @@ mod tests {
         };
         let core = Membership::new(Settings::default(), identity, 1, Time::ZERO).expect("the defaults are valid");
         let view = View::new(Arc::new(Node::new(Arc::clone(core.local()), MemberState::Alive)));
-        let desired =
-            DesiredState { tags, degraded: false, unhealthy: BTreeSet::new(), draining: false, keyring: None };
+        let desired = DesiredState {
+            tags,
+            load: None,
+            degraded: false,
+            unhealthy: BTreeSet::new(),
+            draining: false,
+            keyring: None,
+        };
         Arc::new(NodeState::new(id, address(1), view, desired, &broadcast::Sender::new(1)))
     }
 
@@ -191,7 +263,7 @@ mod tests {
         let seeds = vec!["gossip://seed.example:7946".parse().expect("a seed")];
         let mut resolver = SeedResolver::new(alone(), None);
         resolver.look_up = Box::new(move |_| std::future::ready(known.borrow().clone()).boxed());
-        let task = tokio::spawn(SeedsTask::new(seeds, added, commands.downgrade(), alone(), Arc::new(resolver)).run());
+        let task = tokio::spawn(SeedsTask::new(seeds, commands.downgrade(), alone(), Arc::new(resolver)).run(added));
         for moved in [vec![], vec![], vec![address(7)], vec![address(8), address(9)]] {
             name.send_replace(moved.clone());
             let asked = Instant::now();
@@ -203,7 +275,8 @@ mod tests {
                     break;
                 }
             }
-            assert!(asked.elapsed() <= RETRY_MAX, "{moved:?} after {:?}", asked.elapsed());
+            let limit = if moved.is_empty() { RETRY_MAX } else { WATCH_INTERVAL };
+            assert!(asked.elapsed() <= limit, "{moved:?} after {:?}", asked.elapsed());
         }
         task.abort();
     }
@@ -214,15 +287,13 @@ mod tests {
         shared.is_founder.store(false, Ordering::Relaxed);
         let (name, known) = watch::channel(Vec::new());
         let (commands, _received) = mpsc::channel(16);
-        let (_adder, added) = mpsc::channel(1);
         let mut resolver = SeedResolver::new(Arc::clone(&shared), None);
         resolver.look_up = Box::new(move |seed| {
             let found = if seed.host() == "own.example" { vec![address(1)] } else { known.borrow().clone() };
             std::future::ready(found).boxed()
         });
         let seeds = ["own.example:7946", "all.example:7946"].map(|seed| seed.parse().expect("a seed"));
-        let mut task =
-            SeedsTask::new(seeds.to_vec(), added, commands.downgrade(), Arc::clone(&shared), Arc::new(resolver));
+        let mut task = SeedsTask::new(seeds.to_vec(), commands.downgrade(), Arc::clone(&shared), Arc::new(resolver));
         let unresolved = vec![];
         let own = vec![1];
         let both = vec![1, 2];
@@ -231,7 +302,7 @@ mod tests {
         for (found, is_founder) in lookups.map(|found| (found, false)).into_iter().chain([(&own, true), (&other, true)])
         {
             name.send_replace(found.iter().copied().map(address).collect());
-            assert!(task.resolve_all(false).await);
+            assert_eq!(task.resolve_all(false).await, Round::Complete);
             assert_eq!(shared.is_founder.load(Ordering::Relaxed), is_founder, "{found:?}");
         }
     }
@@ -242,7 +313,7 @@ mod tests {
         let (_adder, added) = mpsc::channel(1);
         let resolver = Arc::new(SeedResolver::new(alone(), None));
         let seeds = vec![address(7).into()];
-        let task = tokio::spawn(SeedsTask::new(seeds, added, commands.downgrade(), alone(), resolver).run());
+        let task = tokio::spawn(SeedsTask::new(seeds, commands.downgrade(), alone(), resolver).run(added));
         let next = SocketAddr::new(address(7).ip(), address(7).port() + 1);
         for expected in [vec![next], vec![address(7), next]] {
             let Some(Command::Join(addrs)) = received.recv().await else {

@@ -8,9 +8,15 @@ use tokio::{
     time::{Instant, sleep_until, timeout},
 };
 
-use super::{Command, port_check::PortChecks, rejections::RejectionLog, socket::Socket, view_publisher::ViewPublisher};
+use super::{
+    Command,
+    port_check::PortChecks,
+    rejections::RejectionLog,
+    socket::Socket,
+    view_publisher::{ViewPublisher, node_of},
+};
 use crate::{
-    MemberState, Node, NodeHealth, NodeId, ResyncError,
+    MemberState, NodeHealth, NodeId, ResyncError,
     bulk::BulkClient,
     datagram::{Authenticator, Opened, is_loopback},
     membership::{BulkRequest, Membership, Record, Time},
@@ -183,7 +189,10 @@ impl Driver {
         // Handling a bulk message can take 35 ms, because it can contain many signatures.
         self.is_behind |= matches!(command, Command::BulkRequest(..) | Command::BulkDone(..));
         match command {
-            Command::Join(seeds) if self.core.is_joined() => self.core.set_seeds(now, seeds),
+            Command::Join(seeds) if self.core.is_joined() => {
+                self.core.set_seeds(now, seeds);
+                self.core.contact_missing_seeds();
+            }
             Command::Join(seeds) => self.core.join(now, seeds),
             Command::MergeWith(addrs, pending, answer) => {
                 let next = self.core.merge_with(&addrs, pending);
@@ -205,11 +214,11 @@ impl Driver {
     fn health(&self, now: Time, id: Option<NodeId>) -> Vec<NodeHealth> {
         let ids = id.map_or_else(|| self.core.monitored().cloned().collect(), |id| vec![id]);
         let health = |id: &NodeId| {
-            let node = self.core.other_node(id).map(|member| Node::new(Arc::clone(member.record), member.state));
-            let own =
-                || (self.core.local().id == *id).then(|| Node::new(Arc::clone(self.core.local()), MemberState::Alive));
+            let other = self.core.other_node(id).map(|member| (member.record, member.state));
+            let own = || (self.core.local().id == *id).then(|| (self.core.local(), MemberState::Alive));
+            let (record, state) = other.or_else(own)?;
             Some(NodeHealth {
-                node: Arc::new(node.or_else(own)?),
+                node: node_of(&self.core, record, state),
                 phi: self.core.phi(id, now),
                 phi_threshold: self.core.phi_threshold(id),
                 heartbeat_intervals: self.core.heartbeat_intervals(id).collect(),
@@ -231,6 +240,9 @@ impl Driver {
             if desired.tags.get(name).is_none() {
                 self.core.remove_tag(now, name);
             }
+        }
+        if let Some(load) = &desired.load {
+            self.core.set_load(now, load);
         }
         self.core.set_degraded(now, desired.degraded || !desired.unhealthy.is_empty());
         self.core.set_draining(now, desired.draining);

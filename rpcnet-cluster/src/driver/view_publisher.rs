@@ -6,7 +6,7 @@ use rpcnet::__internal::timing::LogLimit;
 use tokio::{sync::broadcast, time::Instant};
 
 use crate::{
-    ClusterEvent, Node, NodeId, View,
+    ClusterEvent, Node, View,
     change_log::{log_change, log_event},
     membership::{Event, MemberState, Membership, Record},
     node_state::NodeState,
@@ -64,7 +64,7 @@ impl ViewPublisher {
         self.version = core.version();
         self.is_dirty = true;
         let state = if self.has_left { MemberState::Left } else { MemberState::Alive };
-        self.put(core.local(), state);
+        self.put(node_of(core, core.local(), state));
         if self.view.known_nodes().len() != core.other_members().len() + core.departed().len() + 1 {
             self.rebuild(core, state);
         }
@@ -156,23 +156,27 @@ impl ViewPublisher {
     /// be newer than the event.
     fn changed(&mut self, core: &Membership, record: &Arc<Record>, state: MemberState) -> Arc<Node> {
         if let Some(member) = core.other_node(&record.id) {
-            self.put(member.record, member.state);
+            self.put(node_of(core, member.record, member.state));
         }
-        Arc::new(Node::new(Arc::clone(record), state))
+        node_of(core, record, state)
     }
 
-    fn put(&mut self, record: &Arc<Record>, state: MemberState) {
-        let is_known = |id: &NodeId| self.view.known_node(id).is_some_and(|node| node.is(record, state));
-        if !is_known(&record.id) {
-            self.view.put(Arc::new(Node::new(Arc::clone(record), state)));
+    fn put(&mut self, node: Arc<Node>) {
+        if self.view.known_node(&node.id) != Some(&node) {
+            self.view.put(node);
         }
     }
 
     fn rebuild(&mut self, core: &Membership, state: MemberState) {
         let others = core.other_members().chain(core.departed()).map(|member| (member.record, member.state));
         let all = others.chain([(core.local(), state)]);
-        self.view.replace(all.map(|(record, state)| Arc::new(Node::new(Arc::clone(record), state))).collect());
+        self.view.replace(all.map(|(record, state)| node_of(core, record, state)).collect());
     }
+}
+
+/// Returns a node with its latest load.
+pub(super) fn node_of(core: &Membership, record: &Arc<Record>, state: MemberState) -> Arc<Node> {
+    Arc::new(Node::new(Arc::clone(record), state).with_load(core.load_of(record)))
 }
 
 /// The shortest interval between two views.

@@ -32,6 +32,8 @@ pub struct Filter {
     terms: Arc<[Term]>,
     /// The id of the only worker that matches, in the filter of a channel to one node.
     worker: Option<Arc<str>>,
+    /// Whether the filter's group has all matching workers, even if the client uses a subset.
+    pub(crate) ignores_subset: bool,
 }
 
 /// The reason why a [`Filter`] is invalid.
@@ -90,7 +92,7 @@ impl Filter {
         // Filters are kept, and `value` may come from a request. A value that is cut is still too long for any tag.
         let value = &value[..value.ceil_char_boundary(Tags::MAX_BYTES + 1)];
         let term = Term { name: name.into(), test: Test::OneOf([value.into()].into()) };
-        Self { terms: self.terms.iter().cloned().chain([term]).collect(), worker: self.worker.clone() }
+        Self { terms: self.terms.iter().cloned().chain([term]).collect(), ..self.clone() }
     }
 
     pub(crate) fn of_worker(id: &str) -> Self {
@@ -105,7 +107,15 @@ impl Filter {
     }
 
     pub(crate) fn matches_worker(&self, worker: &Worker) -> bool {
-        self.worker.as_deref().is_none_or(|id| id == worker.id().as_str()) && self.matches(worker.tags())
+        self.matches_node(worker.id(), worker.tags())
+    }
+
+    pub(crate) fn matches_node(&self, id: &NodeId, tags: &Tags) -> bool {
+        self.worker.as_deref().is_none_or(|only| only == id.as_str()) && self.matches(tags)
+    }
+
+    pub(crate) fn without_subset(&self) -> Self {
+        Self { ignores_subset: true, ..self.clone() }
     }
 }
 
@@ -162,7 +172,7 @@ impl FromStr for Filter {
             let error = |reason| FilterError { filter: text.to_owned(), term: term.to_owned(), reason };
             Term::parse(term).map_err(error)
         };
-        Ok(Self { terms: text.split(',').map(parse).collect::<Result<_, _>>()?, worker: None })
+        Ok(Self { terms: text.split(',').map(parse).collect::<Result<_, _>>()?, ..Self::default() })
     }
 }
 

@@ -5,7 +5,7 @@ use std::{fmt, time::Duration};
 use rpcnet::{Server, ServerBuilder, Service, interceptors::Interceptor};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{ClusterServer, EnableClusterError, load_reporter::report_load};
+use super::{ClusterServer, EnableClusterError, load_reporter::report_load, own_addresses::OwnAddresses};
 use crate::{
     ClusterConfig, ClusterMembership, ConfigError, MembershipSyncService, ServerBuilderExt, StartError, driver::node_id,
 };
@@ -114,9 +114,10 @@ fn register_hooks(server: &Server, cluster: &ClusterMembership) {
         let _ = timeout(LEAVE_WAIT, leaving).await;
     });
     let node = cluster.downgrade();
+    let addresses = OwnAddresses::of(cluster.view().local());
     server.add_readiness_check("cluster", move || match node.upgrade() {
         Some(node) if !node.has_left() => match node.is_joined() || node.is_founder() {
-            true => Ok(()),
+            true => addresses.check(),
             false => Err("the node has not joined the cluster yet".to_owned()),
         },
         _ => Err("the node has left its cluster".to_owned()),

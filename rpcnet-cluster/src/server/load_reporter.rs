@@ -25,10 +25,7 @@ pub(super) async fn report_load(server: ServerMonitor, cluster: WeakMembership) 
         now.queue_delay = queue_delay;
         if differs(&reported, &now) {
             reported = now;
-            if let Err(error) = node.set_tag(LoadReport::TAG, &now.to_tag()) {
-                tracing::warn!(%error, "the load can't be reported");
-                return;
-            }
+            node.set_load(&now);
         }
     }
 }

@@ -2,6 +2,7 @@
 
 mod builder;
 mod load_reporter;
+mod own_addresses;
 
 use std::ops::Deref;
 

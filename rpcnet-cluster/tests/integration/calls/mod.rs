@@ -8,6 +8,7 @@ mod error_classes;
 #[path = "../../../../rpcnet/tests/common/executor.rs"]
 mod executor;
 mod failover;
+mod gossip_loss;
 mod hedging;
 mod hostile_member;
 mod interceptors;

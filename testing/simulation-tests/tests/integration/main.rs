@@ -18,6 +18,7 @@ mod repetition;
 mod restarts;
 mod resume;
 mod seeds;
+mod shards;
 mod shutdown;
 mod slots;
 mod test_cluster;
