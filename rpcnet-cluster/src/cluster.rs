@@ -231,9 +231,7 @@ impl ClusterMembership {
     /// Returns the current value of a tag of this node.
     #[doc(alias = "get_tag")]
     pub fn tag(&self, name: &str) -> Option<String> {
-        let desired = self.shared.desired();
-        let load = desired.load.filter(|_| name == LoadReport::TAG);
-        load.or_else(|| desired.tags.get(name).map(str::to_owned))
+        self.shared.desired().tags.get(name).map(str::to_owned)
     }
 
     /// Marks this node as degraded (for example, if its disk is full or its database slow), or as healthy again.
@@ -511,11 +509,12 @@ impl ClusterMembership {
         Arc::clone(&self.shared)
     }
 
-    pub(crate) fn set_load(&self, load: &LoadReport) {
-        let _: Result<(), Infallible> = self.shared.update_desired(|desired| {
-            desired.load = Some(load.to_tag());
+    pub(crate) fn set_load(&self, load: &LoadReport) -> Result<(), TagError> {
+        self.shared.update_desired(|desired| {
+            desired.tags = desired.tags.with(LoadReport::TAG, &load.to_tag())?;
+            desired.reports_load = true;
             Ok(())
-        });
+        })
     }
 
     pub(crate) async fn health(&self, id: Option<NodeId>) -> Vec<NodeHealth> {

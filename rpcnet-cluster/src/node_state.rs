@@ -40,8 +40,8 @@ pub(crate) struct NodeState {
 #[derive(Clone, Debug)]
 pub(crate) struct DesiredState {
     pub(crate) tags: Tags,
-    /// The server's load, which other nodes show as a tag.
-    pub(crate) load: Option<String>,
+    /// Whether the tag `load` comes from the node's server, and is sent apart from the record.
+    pub(crate) reports_load: bool,
     pub(crate) degraded: bool,
     /// Components that were reported as unhealthy.
     pub(crate) unhealthy: BTreeSet<String>,

@@ -7,7 +7,7 @@ use std::{
     hash::{Hash, Hasher},
 };
 
-use crate::{MemberState, Node, View, node::ROLE_TAG};
+use crate::{Node, View, node::ROLE_TAG};
 
 /// The nodes that decide together, by their ids. Other members, such as clients, have no vote.
 ///
@@ -62,9 +62,8 @@ impl Quorum {
     /// Creates a quorum of more than half of `expected` voters. Use their configured number, not the number of nodes
     /// that are alive, because each side of a partition has a majority of the nodes that it sees.
     ///
-    /// In a cluster with more nodes, only those with this node's tag `role` vote, and among them only those with a
-    /// server. Each of these conditions applies if at least `expected` known nodes meet it, including those that
-    /// have failed or left.
+    /// If the cluster has had more members, only those with a server vote, or only those with this node's tag `role`
+    /// too. Each of these groups counts as the voters once this node has seen `expected` of them at the same time.
     pub fn majority_of(expected: usize) -> Self {
         Self { nodes: expected / 2 + 1, voters: Some(expected) }
     }
@@ -85,24 +84,52 @@ impl Quorum {
     }
 
     pub(crate) fn is_reached_in(&self, view: &View) -> bool {
-        let mut voters: Vec<&Node> = view.known_nodes().iter().map(|node| &**node).collect();
-        let staying = voters.iter().filter(|node| node.state() != MemberState::Left).count();
-        if let Some(expected) = self.voters.filter(|expected| staying > *expected) {
-            let role = view.local().tags.get(ROLE_TAG);
-            if role.is_some() {
-                narrow(&mut voters, expected, |node| node.tags.get(ROLE_TAG) == role);
-            }
-            narrow(&mut voters, expected, Node::has_server);
+        let is_reached_among = |is_voter: &dyn Fn(&Node) -> bool| {
+            self.is_reached_by(view.members().filter(|node| node.is_alive() && is_voter(node)).count())
+        };
+        let Census { all, servers, own_kind } = view.census();
+        let Some(expected) = self.voters.filter(|expected| all > *expected) else { return is_reached_among(&|_| true) };
+        let local = view.local();
+        let by_own_kind = || is_reached_among(&|node| is_same_kind(node, local));
+        let by_servers = || is_reached_among(&Node::has_server);
+        match (own_kind >= expected, servers.cmp(&expected)) {
+            (false, Ordering::Less) => is_reached_among(&|_| true),
+            (true, Ordering::Less) => by_own_kind(),
+            // This node may be one of the voters, or one of their many clients.
+            (true, _) if !local.has_server() => by_own_kind() || by_servers(),
+            (true, Ordering::Greater) => by_own_kind(),
+            (true, Ordering::Equal) | (false, _) => by_servers(),
         }
-        self.is_reached_by(voters.iter().filter(|node| node.is_alive()).count())
     }
 }
 
-/// Keeps the nodes that meet a condition, unless they are too few to be the `expected` voters.
-fn narrow(nodes: &mut Vec<&Node>, expected: usize, meets: impl Fn(&Node) -> bool) {
-    if nodes.iter().filter(|node| meets(node)).count() >= expected {
-        nodes.retain(|node| meets(node));
+/// The largest numbers of members that a node has known at one time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Census {
+    all: usize,
+    servers: usize,
+    own_kind: usize,
+}
+
+impl Census {
+    /// Returns the census that includes the members of `view`.
+    pub(crate) fn with(self, view: &View) -> Self {
+        let own_kind = view.members().filter(|node| is_same_kind(node, view.local()));
+        Self {
+            all: self.all.max(view.member_count()),
+            servers: self.servers.max(view.members().filter(|node| node.has_server()).count()),
+            own_kind: self.own_kind.max(own_kind.count()),
+        }
     }
+
+    /// Returns the census after the local node has changed from `before` to `now`.
+    pub(crate) fn after_change(self, before: &Node, now: &Node) -> Self {
+        if is_same_kind(before, now) { self } else { Self { own_kind: 0, ..self } }
+    }
+}
+
+fn is_same_kind(one: &Node, other: &Node) -> bool {
+    one.has_server() == other.has_server() && one.tags.get(ROLE_TAG) == other.tags.get(ROLE_TAG)
 }
 
 impl PartialEq for Quorum {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::{Node, NodeId};
+use crate::{Node, NodeId, quorum::Census};
 
 /// An immutable view of the cluster: all known nodes, including the local node, sorted by name.
 ///
@@ -14,6 +14,7 @@ pub struct View {
     local: Arc<Node>,
     members: usize,
     version: u64,
+    census: Census,
 }
 
 impl View {
@@ -49,7 +50,16 @@ impl View {
 
     pub(crate) fn new(local: Arc<Node>) -> Self {
         let members = usize::from(local.is_member());
-        Self { nodes: vec![Arc::clone(&local)], local, members, version: 1 }
+        Self { nodes: vec![Arc::clone(&local)], local, members, version: 1, census: Census::default() }
+    }
+
+    pub(crate) fn census(&self) -> Census {
+        self.census
+    }
+
+    /// Includes the current members in the census.
+    pub(crate) fn count_members(&mut self) {
+        self.census = self.census.with(self);
     }
 
     /// Adds or replaces a node.
@@ -57,6 +67,7 @@ impl View {
         self.version += 1;
         self.members += usize::from(node.is_member());
         if node.id == self.local.id {
+            self.census = self.census.after_change(&self.local, &node);
             self.local = Arc::clone(&node);
         }
         match self.position(&node.id) {

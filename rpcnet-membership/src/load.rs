@@ -108,7 +108,7 @@ impl Membership {
         let mut peers = self.roster.live().iter().map(|member| self.loads.peer(member.key, &member.record));
         if !self.settings.direct_load || peers.any(|peer| peer.is_none()) {
             let load = self.loads.own.text.clone();
-            // If the tags have no room for the load, only the other members learn it.
+            // This fails if the tags have no room for the load, which the driver can check.
             let _ = self.set_tag(now, LOAD_TAG, &load);
         }
         let uninformed = self.most_uninformed();

@@ -84,7 +84,8 @@ impl ClusterChannel {
     /// that are not draining. The channel is cheap, and shares the client's connections.
     ///
     /// Each attempt goes to the current owner. With gossip, that is the owner in the [view](crate::View), which changes
-    /// only when a node joins, drains, leaves or fails. Strategies, subsets and the workers' load have no effect.
+    /// only when a node joins, drains, leaves or fails. Strategies, subsets and the workers' load have no effect. If
+    /// this node [loses its gossip](super::ClusterClient#connections), keys may move for some seconds, and then return.
     ///
     /// | the owner | calls |
     /// |---|---|

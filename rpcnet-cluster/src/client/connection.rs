@@ -251,6 +251,10 @@ impl Owner for Connector {
         format!("{} ({})", self.endpoint.id, self.endpoint.target)
     }
 
+    fn has_one_address(&self) -> bool {
+        self.endpoint.target.socket_addr().is_some()
+    }
+
     async fn pause(&mut self, pause: Pause, history: History) {
         if !self.is_unverified(history) {
             let _ = timeout(pause.idle, self.retry_now.notified()).await;

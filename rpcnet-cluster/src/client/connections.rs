@@ -181,10 +181,7 @@ impl ConnectionManager {
             self.first_attempts.retain(|id, _| self.connections.contains_key(id));
         }
         self.workers = self.pool.set_workers(self.shared.now(), infos).to_vec();
-        let is_usable = |worker: &&Worker| {
-            !worker.info().is_declared_failed || matches!(self.state_of(worker.id()), ConnectionState::Connected(_))
-        };
-        self.shared.workers.store(Arc::new(self.workers.iter().filter(is_usable).cloned().collect()));
+        self.shared.workers.store(Arc::new(self.usable_workers()));
     }
 
     pub(super) fn state_of(&self, worker: &NodeId) -> &ConnectionState {

@@ -138,7 +138,7 @@ use shared::{Handle, Shared};
 /// filter and its connections until there are 128 other filters. Channels to [one node](Self::channel_to) do not count.
 ///
 /// If gossip declares a worker failed while its connection answers, this node may only have lost its gossip. The client
-/// keeps that connection, and uses it if more than half of a channel's workers are in this state.
+/// keeps that connection, and uses it while more workers are in this state than gossip finds alive.
 ///
 /// If a worker leaves the cluster or is gone, or no filter or subset contains it any more, its connection accepts no new
 /// calls and closes after the last one. If the source reports another [run](crate::WorkerInfo::generation) of a worker
@@ -248,7 +248,7 @@ impl ClusterClient {
 
     /// Returns all workers of the source, sorted by name, including unconnected ones.
     pub fn all_workers(&self) -> Vec<Worker> {
-        verdicts::matching(&self.handle.shared.workers.load(), &Filter::any())
+        self.handle.shared.workers.load().to_vec()
     }
 }
 

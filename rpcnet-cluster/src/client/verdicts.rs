@@ -35,6 +35,18 @@ impl ConnectionManager {
         listed
     }
 
+    /// Returns the workers that may get calls.
+    ///
+    /// Failed ones do if more of them answer than gossip finds alive, because the fault is then rarely theirs.
+    pub(super) fn usable_workers(&self) -> Vec<Worker> {
+        let (failed, listed): (Vec<_>, Vec<_>) = self.workers.iter().partition(|it| it.info().is_declared_failed);
+        let answering = failed.iter().filter(|it| matches!(self.state_of(it.id()), ConnectionState::Connected(_)));
+        let view = self.shared.source.view();
+        let is_other = |worker: &Worker| view.as_ref().is_none_or(|view| view.local().id != *worker.id());
+        let alive = listed.iter().filter(|worker| !worker.info().suspect && is_other(worker));
+        if answering.count() > alive.count() { self.workers.clone() } else { listed.into_iter().cloned().collect() }
+    }
+
     /// Returns the description of a failed worker if it is kept.
     fn on_failed(&self, info: &WorkerInfo) -> Option<WorkerInfo> {
         if self.shared.settings.aborts_on_node_failure {
@@ -81,19 +93,12 @@ fn has_failed(view: &View, worker: &WorkerInfo) -> bool {
 }
 
 /// Returns the `workers` that match a filter. They are sorted by id.
-///
-/// Includes those that gossip has declared failed only if they are the majority, because then the fault is rarely theirs.
 pub(super) fn matching(workers: &[Worker], filter: &Filter) -> Vec<Worker> {
     let workers = match filter.only_worker() {
         Some(id) => find(workers, id).map_or(&[][..], std::slice::from_ref),
         None => workers,
     };
-    let mut matching: Vec<_> = workers.iter().filter(|worker| filter.matches_worker(worker)).cloned().collect();
-    let failed = matching.iter().filter(|worker| worker.info().is_declared_failed).count();
-    if 2 * failed <= matching.len() {
-        matching.retain(|worker| !worker.info().is_declared_failed);
-    }
-    matching
+    workers.iter().filter(|worker| filter.matches_worker(worker)).cloned().collect()
 }
 
 /// Returns one of the `workers`, which are sorted by id.

@@ -27,7 +27,7 @@ impl WorkerSource for WorkerRegistry {
 }
 
 async fn follow(cluster: &ClusterMembership, filter: &Filter, workers: &WorkerSink) {
-    workers.follow(cluster);
+    let _following = workers.follow(cluster);
     let mut seen = None;
     // A hostile member can change its record hundreds of times per second, and the client checks all workers after each
     // report.
@@ -52,8 +52,6 @@ async fn follow(cluster: &ClusterMembership, filter: &Filter, workers: &WorkerSi
             sleep_until(next).await;
         }
     }
-    // No call must wait for another report.
-    workers.set_view_version(u64::MAX);
 }
 
 /// The average interval between reports while there are many changes.

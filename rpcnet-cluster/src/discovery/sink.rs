@@ -125,10 +125,11 @@ impl WorkerSink {
         self.replace(workers);
     }
 
-    /// Lets the client compare its workers with the view of `node`.
-    pub(super) fn follow(&self, node: &ClusterMembership) {
+    /// Lets the client compare its workers with the view of `node`, until the guard is dropped.
+    pub(super) fn follow(&self, node: &ClusterMembership) -> Following<'_> {
         // A sink has only one source.
         let _ = self.status.node.set(node.state());
+        Following(self)
     }
 
     /// Tells the client that the reported workers include the changes up to this version of the view.
@@ -148,6 +149,16 @@ impl WorkerSink {
             }
             changed
         });
+    }
+}
+
+/// A guard for a source that reports each view.
+pub(super) struct Following<'a>(&'a WorkerSink);
+
+impl Drop for Following<'_> {
+    fn drop(&mut self) {
+        // No call must wait for another report.
+        self.0.set_view_version(u64::MAX);
     }
 }
 

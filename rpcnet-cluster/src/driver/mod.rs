@@ -59,7 +59,7 @@ pub(crate) fn start(config: &ClusterConfig, bulk: Option<&MembershipSyncService>
         Membership::new(settings.timing.core_settings(), identity, random_u64()?, Time::ZERO).map_err(refused)?;
     let desired = DesiredState {
         tags: settings.tags.clone(),
-        load: None,
+        reports_load: false,
         degraded: false,
         unhealthy: BTreeSet::new(),
         draining: false,

@@ -3,7 +3,10 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
-    sync::{Arc, atomic::Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -32,6 +35,9 @@ pub(super) struct SeedsTask {
     answers: BTreeMap<SocketAddr, Answer>,
     /// The number of consecutive lookups that have found only this node.
     lookups_alone: u32,
+    last_round: Round,
+    /// Whether a member has had the address of a seed. That never happens with the address of a NAT or a balancer.
+    has_met_seed: AtomicBool,
 }
 
 impl SeedsTask {
@@ -43,7 +49,18 @@ impl SeedsTask {
     ) -> Self {
         let found = SeedAddresses::default();
         let sent = BTreeSet::new();
-        Self { seeds, commands, shared, resolver, found, sent, answers: BTreeMap::new(), lookups_alone: 0 }
+        Self {
+            seeds,
+            commands,
+            shared,
+            resolver,
+            found,
+            sent,
+            answers: BTreeMap::new(),
+            lookups_alone: 0,
+            last_round: Round::Complete,
+            has_met_seed: AtomicBool::new(false),
+        }
     }
 
     /// Runs until the driver ends. `added` supplies further seeds.
@@ -51,7 +68,8 @@ impl SeedsTask {
         let mut pause = RETRY_MIN;
         loop {
             let is_retry = pause > RETRY_MIN;
-            match self.resolve_all(is_retry).await {
+            self.last_round = self.resolve_all(is_retry).await;
+            match self.last_round {
                 Round::Complete => {}
                 Round::Outdated => continue,
                 Round::Ended => return,
@@ -90,7 +108,14 @@ impl SeedsTask {
     /// Returns the number of other seeds that are alive.
     fn alive_seeds(&self) -> usize {
         let view = self.shared.view();
-        view.members().filter(|node| node.is_alive() && self.sent.contains(&node.gossip_address)).count()
+        let alive = view.members().filter(|node| node.is_alive() && self.sent.contains(&node.gossip_address)).count();
+        self.has_met_seed.fetch_or(alive > 0, Ordering::Relaxed);
+        alive
+    }
+
+    fn misses_all_seeds(&self) -> bool {
+        let could_meet_one = self.is_isolated() || self.has_met_seed.load(Ordering::Relaxed);
+        self.alive_seeds() == 0 && could_meet_one && !self.found.are_self
     }
 
     /// Waits until the names of the seeds have other addresses. Resolves them only while no seed is alive, because new
@@ -101,7 +126,7 @@ impl SeedsTask {
             let turns = self.shared.view().member_count().div_ceil(WATCHERS_MAX) as u32;
             let interval = WATCH_INTERVAL * turns;
             sleep(interval.mul_f64(0.5 + unit() / 2.0)).await;
-            if self.alive_seeds() == 0 && self.resolver.resolve(&self.seeds).await != self.found {
+            if self.misses_all_seeds() && self.resolver.resolve(&self.seeds).await != self.found {
                 return;
             }
         }
@@ -152,7 +177,8 @@ impl SeedsTask {
                     Some(next) => next,
                     None => return Round::Complete,
                 },
-                () = self.names_change() => return Round::Outdated,
+                // A name may have other addresses at each lookup.
+                () = self.names_change(), if self.last_round != Round::Outdated => return Round::Outdated,
             };
         }
     }
@@ -246,7 +272,7 @@ mod tests {
         let view = View::new(Arc::new(Node::new(Arc::clone(core.local()), MemberState::Alive)));
         let desired = DesiredState {
             tags,
-            load: None,
+            reports_load: false,
             degraded: false,
             unhealthy: BTreeSet::new(),
             draining: false,

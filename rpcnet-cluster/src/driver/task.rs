@@ -17,6 +17,7 @@ use super::{
 };
 use crate::{
     MemberState, NodeHealth, NodeId, ResyncError,
+    balance::LoadReport,
     bulk::BulkClient,
     datagram::{Authenticator, Opened, is_loopback},
     membership::{BulkRequest, Membership, Record, Time},
@@ -232,7 +233,9 @@ impl Driver {
         let now = self.now();
         let desired = self.shared.desired();
         for (name, value) in desired.tags.iter() {
-            if let Err(error) = self.core.set_tag(now, name, value) {
+            if desired.reports_load && name == LoadReport::TAG {
+                self.core.set_load(now, value);
+            } else if let Err(error) = self.core.set_tag(now, name, value) {
                 tracing::warn!(name, %error, "cannot set a tag");
             }
         }
@@ -240,9 +243,6 @@ impl Driver {
             if desired.tags.get(name).is_none() {
                 self.core.remove_tag(now, name);
             }
-        }
-        if let Some(load) = &desired.load {
-            self.core.set_load(now, load);
         }
         self.core.set_degraded(now, desired.degraded || !desired.unhealthy.is_empty());
         self.core.set_draining(now, desired.draining);

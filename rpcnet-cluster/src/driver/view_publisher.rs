@@ -90,6 +90,7 @@ impl ViewPublisher {
         }
         self.is_dirty = false;
         self.published_at = Instant::now();
+        self.view.count_members();
         shared.publish(self.view.clone(), self.pending_events.drain(..));
     }
 

@@ -25,7 +25,10 @@ pub(super) async fn report_load(server: ServerMonitor, cluster: WeakMembership) 
         now.queue_delay = queue_delay;
         if differs(&reported, &now) {
             reported = now;
-            node.set_load(&now);
+            if let Err(error) = node.set_load(&now) {
+                tracing::warn!(%error, "the load can't be reported");
+                return;
+            }
         }
     }
 }

@@ -258,12 +258,11 @@ impl ClientConfigBuilder {
         /// Sets whether calls fail at once while the server is known to be down (default: `false`). Use this for
         /// callers that retry by themselves, or can call another server.
         ///
-        /// A server is down from a refused or failed attempt to connect, or its host's report that its process has
-        /// ended, until an attempt succeeds. Calls then fail with [`Executed::No`](crate::Executed::No), also during a
-        /// short restart. The client keeps connecting at the [short delay](Self::with_reconnect_backoff) of waiting
-        /// calls.
+        /// A server is down from a refused or failed attempt to connect until one succeeds. Calls then fail with
+        /// [`Executed::No`](crate::Executed::No), also during a short restart. The client keeps connecting at the
+        /// [short delay](Self::with_reconnect_backoff) of waiting calls.
         ///
-        /// Calls still wait for the first attempt after another loss, and for a silent server, which may only be slow.
+        /// Calls still wait for the first attempt after a loss, and for a silent server, which may only be slow.
         /// Cannot be combined with [`with_wait_for_ready`](Self::with_wait_for_ready).
         pub fn with_fail_fast(fail: bool) => fail_fast = fail;
 

@@ -40,6 +40,8 @@ fn client_without_gossip_keeps_the_workers_that_answer() {
             assert_ne!(client.name().await.expect("two workers"), "c");
         }
 
+        assert_eq!(rpc(WorkClient::new(cluster.channel_to("c")).name().await).kind(), ErrorKind::NoWorker);
+
         nodes.clear();
         for worker in &workers {
             sees(&director, &worker.id(), MemberState::Failed).await;

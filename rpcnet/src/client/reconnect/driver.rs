@@ -84,6 +84,9 @@ pub trait Owner: Send {
     /// Describes the server for operators.
     fn target(&self) -> String;
 
+    /// Returns whether the server has an IP address instead of a name.
+    fn has_one_address(&self) -> bool;
+
     /// Waits before an attempt.
     fn pause(&mut self, pause: Pause, history: History) -> impl Future<Output = ()> + Send;
 
@@ -101,7 +104,8 @@ pub trait Owner: Send {
 /// Keeps `owner` connected until the future is dropped. `first` is a connection that has already been opened.
 #[doc(hidden)]
 pub async fn keep_connected(owner: impl Owner, machine: StateMachine, first: Option<Established>) -> Infallible {
-    let mut driver = Driver { listed: Listed::new(owner.target()), owner, machine, history: History::default() };
+    let mut driver =
+        Driver { listed: Listed::new(owner.target()), owner, machine, history: History::default(), closed_port: None };
     let mut next = first;
     loop {
         let established = match next {
@@ -118,6 +122,8 @@ struct Driver<O> {
     machine: StateMachine,
     history: History,
     listed: Listed,
+    /// The report of a closed port that has ended the last connection, until the next attempt.
+    closed_port: Option<RpcError>,
 }
 
 impl<O: Owner> Driver<O> {
@@ -132,7 +138,7 @@ impl<O: Owner> Driver<O> {
         let mut pause = self.machine.pause(Instant::now(), random());
         loop {
             self.owner.pause(pause, self.history).await;
-            let error = match self.owner.dial(self.history, answers).await {
+            let error = match self.dial(answers).await {
                 Ok(established) => return established,
                 Err(error) => error,
             };
@@ -202,24 +208,27 @@ impl<O: Owner> Driver<O> {
             self.machine.on(Event::Heard, Instant::now());
             self.report(Change::Heard(connection)).await;
         };
-        self.report(Change::Lost(reason.clone())).await;
+        self.closed_port = Some(reason.clone()).filter(|reason| reason.is_refusal() && self.machine.fails_fast());
+        self.report(Change::Lost(reason)).await;
         self.machine.on(Event::Lost, Instant::now());
-        if reason.is_refusal() {
-            self.on_closed_port(reason).await;
-        }
         None
     }
 
-    /// Counts the report that has ended a connection as a refused attempt. Linux sends another host only one such report
-    /// per second, so the next attempt may wait that long for its own.
-    async fn on_closed_port(&mut self, reason: RpcError) {
-        let retry_at = Instant::now();
-        let state = self.machine.on(Event::Refused, retry_at);
-        if state == State::Down {
-            self.report(Change::Failed { error: reason.with_executed(Executed::No), state, retry_at }).await;
-        }
+    /// Makes one attempt.
+    ///
+    /// Linux tells another host of a closed port only once per second. If that report has ended the last connection, a
+    /// client that fails fast does not wait for another one.
+    async fn dial(&mut self, answers: &Answers) -> Result<Established, RpcError> {
+        let Some(refusal) = self.closed_port.take() else { return self.owner.dial(self.history, answers).await };
+        let other_addresses = if self.owner.has_one_address() { Duration::ZERO } else { NEXT_ADDRESS_TIME };
+        let patience = SCHEDULING_DELAY_MAX + 2 * self.history.attempt_time + other_addresses;
+        let dialed = timeout(patience, self.owner.dial(self.history, answers)).await;
+        dialed.unwrap_or_else(|_| Err(refusal.with_executed(Executed::No)))
     }
 }
+
+/// The time after which an attempt has tried the next address of a name.
+const NEXT_ADDRESS_TIME: Duration = Duration::from_millis(250);
 
 /// The number of consecutive silent QUIC connections after which TCP gets the head start.
 const SILENT_OVER_QUIC_MAX: u32 = 2;

@@ -99,6 +99,10 @@ impl StateMachine {
         self.state
     }
 
+    pub(super) fn fails_fast(&self) -> bool {
+        self.restart_time.is_zero()
+    }
+
     /// Applies an event, and returns the new state.
     pub(super) fn on(&mut self, event: Event, now: Instant) -> State {
         self.state = match (self.state, event) {
@@ -127,7 +131,7 @@ impl StateMachine {
     pub(super) fn pause(&mut self, now: Instant, random: f64) -> Pause {
         let pause = self.backoff.next(now.saturating_duration_since(self.outage_start), random);
         // Calls that fail fast rely on the last attempt, which must therefore be recent.
-        let fails_calls = self.state == State::Down && self.restart_time.is_zero();
+        let fails_calls = self.state == State::Down && self.fails_fast();
         if fails_calls { Pause { idle: pause.wanted, ..pause } } else { pause }
     }
 

@@ -130,6 +130,10 @@ impl Owner for &mut ReconnectTask {
         self.target.to_string()
     }
 
+    fn has_one_address(&self) -> bool {
+        self.target.socket_addr().is_some()
+    }
+
     async fn pause(&mut self, Pause { wanted, idle }: Pause, _: History) {
         if idle > Duration::ZERO {
             sleep(wanted).await;

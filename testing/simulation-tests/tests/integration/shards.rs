@@ -284,3 +284,20 @@ fn member_without_a_server_votes_if_it_is_one_of_the_expected_nodes() {
         Ok(())
     });
 }
+
+#[test]
+fn client_does_not_vote_in_place_of_a_voter_that_has_left() {
+    let members = Members::default();
+    mixed_cluster(1, true, &members).run(async move |cluster| {
+        cluster.membership().wait_until(|view| view.member_count() == STORES.len() + OTHERS.len()).await?;
+        sleep(3 * SECOND).await;
+        for node in ["store-4", "director-0", "director-1"] {
+            cluster.drain(node).await;
+            verdict(&cluster, node).await;
+        }
+        cluster.partition(&["store-0", "store-1", "test"]).await;
+        sleep(30 * SECOND).await;
+        assert!(STORES[..4].iter().all(|store| !members.borrow()[*store].has_quorum(Quorum::majority_of(5))));
+        Ok(())
+    });
+}
