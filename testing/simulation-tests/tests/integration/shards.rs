@@ -5,8 +5,8 @@ use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
 use futures::future::join_all;
 use rpcnet::{ErrorKind, Executed, Server};
 use rpcnet_cluster::{
-    ClusterChannel, ClusterClient, ClusterEvent, ClusterMembership, NodeId, Quorum, ServerBuilderExt, TestCluster,
-    TestClusterBuilder, Voters, key_owners, membership::random::Random,
+    ClusterChannel, ClusterClient, ClusterConfig, ClusterEvent, ClusterKey, ClusterMembership, NodeId, Quorum,
+    ServerBuilderExt, TestCluster, TestClusterBuilder, Voters, key_owners, membership::random::Random,
 };
 use tokio::time::{Instant, sleep};
 
@@ -220,30 +220,40 @@ fn connections_to_nodes_outlast_any_number_of_other_channels() {
 type Members = Rc<RefCell<BTreeMap<String, ClusterMembership>>>;
 
 const STORES: [&str; 5] = ["store-0", "store-1", "store-2", "store-3", "store-4"];
-const OTHERS: [&str; 4] = ["director-0", "director-1", "client-0", "test"];
+const OTHERS: [&str; 4] = ["director-0", "director-1", "client-0", "client-1"];
 
-/// Returns a cluster of stores, directors and clients. With `has_roles`, the servers have the tag `role`.
+/// Returns a cluster of stores, directors and clients, in which the test's host is no member. With `has_roles`, the
+/// nodes have the tag `role`.
 fn mixed_cluster(seed: u64, has_roles: bool, members: &Members) -> TestClusterBuilder {
-    let names = STORES.into_iter().chain(OTHERS).filter(|name| *name != "test");
-    names.fold(TestCluster::builder().with_seed(seed), |builder, name| {
+    STORES.into_iter().chain(OTHERS).fold(TestCluster::builder().with_seed(seed), |builder, name| {
         let members = Rc::clone(members);
         builder.with_node(name, async move |node| {
             let role = name.split('-').next().unwrap_or(name);
+            let config = ClusterConfig::builder().with_node_id(name).with_key(ClusterKey::from_bytes([1; 32]));
+            let config = config
+                .with_seeds([node.addr_of(STORES[0]).to_string()])
+                .with_membership_sync_client(node.client_config().build()?);
+            let config = if has_roles { config.with_tag("role", role) } else { config };
             // Without roles, nothing would tell a director with a server from a store.
             if role == "client" || role == "director" && !has_roles {
-                let addr = (node.addr_of(name).ip(), 0);
-                let _member = ClusterMembership::new(
-                    node.cluster_config().with_advertise_server_addr(addr).with_server_addr(addr).build()?,
-                )
-                .await?;
+                let config = config.with_server_addr((node.addr_of(name).ip(), 0)).with_gossip_port(9000);
+                let _member = ClusterMembership::new(config.build()?).await?;
                 return std::future::pending().await;
             }
-            let config = if has_roles { node.cluster_config().with_tag("role", role) } else { node.cluster_config() };
-            let server = Server::builder(node.server_config().build()?).enable_cluster(config.build()?).start().await?;
+            let config = config.with_advertise_server_addr(node.addr_of(name)).build()?;
+            let server = Server::builder(node.server_config().build()?).enable_cluster(config).start().await?;
             members.borrow_mut().insert(name.to_owned(), server.cluster().clone());
             node.serve(&server).await
         })
     })
+}
+
+async fn until_formed(members: &Members) {
+    sleep(SECOND).await;
+    for store in STORES {
+        let member = members.borrow()[store].clone();
+        member.wait_until(|view| view.member_count() == STORES.len() + OTHERS.len()).await.expect("it runs");
+    }
 }
 
 #[test]
@@ -252,7 +262,7 @@ fn only_the_side_with_most_voters_has_a_quorum() {
     for seed in 0..seeds {
         let members = Members::default();
         mixed_cluster(seed, seed % 2 == 0, &members).run(async move |cluster| {
-            cluster.membership().wait_until(|view| view.member_count() == STORES.len() + OTHERS.len()).await?;
+            until_formed(&members).await;
             sleep(3 * SECOND).await;
             let mut random = Random::new(seed);
             let side: Vec<_> = STORES.into_iter().chain(OTHERS).filter(|_| random.chance(0.5)).collect();
@@ -289,13 +299,13 @@ fn member_without_a_server_votes_if_it_is_one_of_the_expected_nodes() {
 fn client_does_not_vote_in_place_of_a_voter_that_has_left() {
     let members = Members::default();
     mixed_cluster(1, true, &members).run(async move |cluster| {
-        cluster.membership().wait_until(|view| view.member_count() == STORES.len() + OTHERS.len()).await?;
+        until_formed(&members).await;
         sleep(3 * SECOND).await;
         for node in ["store-4", "director-0", "director-1"] {
             cluster.drain(node).await;
-            verdict(&cluster, node).await;
         }
-        cluster.partition(&["store-0", "store-1", "test"]).await;
+        sleep(5 * SECOND).await;
+        cluster.partition(&["store-0", "store-1", "client-0"]).await;
         sleep(30 * SECOND).await;
         assert!(STORES[..4].iter().all(|store| !members.borrow()[*store].has_quorum(Quorum::majority_of(5))));
         Ok(())
