@@ -16,7 +16,7 @@ pub use budget::{Account, Budget, Charge, Exhausted};
 pub use connections::{Busy, BusyGuard, ConnectionLimit};
 pub use descriptions::Source;
 pub use drain::{Drain, DrainPhase, InFlight, LAST_WRITES};
-pub use listener::{Accepted, Listener, Protocol};
+pub use listener::{Accepted, IDLE_TIMEOUT, Listener, Protocol};
 pub use rpcnet::__internal::gateway::{BrowserPolicy, LocalServer};
 pub use security::{Encryption, Security};
 pub use stalled::{StalledStreams, UNREAD_MIN};

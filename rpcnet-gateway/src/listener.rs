@@ -18,6 +18,10 @@ use tokio::{
 
 use crate::{Busy, ConnectionLimit, Drain, DrainPhase, InFlight, LAST_WRITES, LocalServer, connections::Connections};
 
+/// How long a gateway keeps an unused connection by default. A request would fail if it crossed the close, so this
+/// exceeds the time for which balancers reuse one: 60 s at AWS, and 600 s at Google.
+pub const IDLE_TIMEOUT: Duration = Duration::from_secs(620);
+
 /// The part of a gateway that speaks HTTP.
 pub trait Protocol: Send + Sync + 'static {
     /// The name in log lines, such as `gRPC`.

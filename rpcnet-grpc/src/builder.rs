@@ -208,7 +208,7 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
         self
     }
 
-    /// Sets how long a connection without calls stays open at least (default: 5 minutes).
+    /// Sets how long a connection without calls stays open at least (default: 620 s).
     pub fn with_idle_timeout(mut self, timeout: Duration) -> Self {
         self.settings.idle_timeout = timeout;
         self

@@ -39,7 +39,7 @@ impl Default for Settings {
             depth_max: None,
             stalled_streams_max: None,
             stall_timeout: Duration::from_secs(30),
-            idle_timeout: Duration::from_secs(300),
+            idle_timeout: rpcnet_gateway::IDLE_TIMEOUT,
             default_timeout: None,
             browsers: BrowserPolicy::default(),
             is_local: false,

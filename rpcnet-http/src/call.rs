@@ -86,7 +86,7 @@ async fn forward<C: Channel>(
         exchange.body.get_or_insert_default(),
         settings.request_bytes_max,
         &state.request_memory,
-        settings.idle_timeout,
+        settings.stall_timeout,
     );
     let Text { text, mut memory } = read.await?;
     exchange.body = None;

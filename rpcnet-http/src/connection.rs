@@ -4,13 +4,14 @@ use std::{convert::Infallible, pin::pin, sync::Arc};
 
 use futures::FutureExt;
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use rpcnet::Channel;
 use rpcnet_gateway::{Accepted, Protocol};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::{
     body,
+    head_timer::HeadTimer,
     idle::IdleTimeout,
     linger,
     meters::{self, Gauge},
@@ -40,17 +41,19 @@ pub(crate) async fn serve<C: Channel>(
 ) {
     let caller = accepted.caller.clone();
     let busy = accepted.busy.clone();
-    let idle_timeout = state.settings.idle_timeout;
+    let stall_timeout = state.settings.stall_timeout;
     let _counted = meters::count(Gauge::Connections);
     let service = service_fn(|mut request: Request<Incoming>| {
         request.extensions_mut().insert(caller.clone());
         routes::respond(Arc::clone(state), request.map(body::boxed), busy.clone()).map(Ok::<_, Infallible>)
     });
     let mut http = http1::Builder::new();
-    http.timer(TokioTimer::new()).header_read_timeout(idle_timeout);
+    let timer =
+        HeadTimer::new(stall_timeout, state.settings.idle_timeout.unwrap_or(state.settings.default_idle_timeout));
+    http.timer(timer.clone()).header_read_timeout(stall_timeout);
     http.max_buf_size(HEADER_BYTES_MAX).max_header_size(HEADER_BYTES_MAX).max_headers(HEADERS_MAX);
     let result = {
-        let stream = TokioIo::new(IdleTimeout::new(&mut stream, idle_timeout, busy.clone()));
+        let stream = TokioIo::new(IdleTimeout::new(&mut stream, stall_timeout, busy.clone(), timer));
         let mut connection = pin!(http.serve_connection(stream, service));
         tokio::select! {
             biased;
@@ -64,7 +67,7 @@ pub(crate) async fn serve<C: Channel>(
     if let Err(error) = result {
         tracing::debug!(%error, "a connection to the HTTP gateway failed");
         if error.is_parse() {
-            linger::discard_input(stream, idle_timeout).await;
+            linger::discard_input(stream, stall_timeout).await;
         }
     }
 }

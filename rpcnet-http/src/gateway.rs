@@ -238,12 +238,22 @@ impl<C: Channel> GatewayBuilder<C> {
         self
     }
 
-    /// Sets how long a client may be idle or slow before it is disconnected (default: 30 s).
+    /// Sets how long a connection stays open between requests (default: 620 s, or the
+    /// [stall timeout](Self::with_stall_timeout) if that is set).
+    ///
+    /// It must exceed the time for which a load balancer reuses a connection. Otherwise, some requests fail with 502.
+    pub fn with_idle_timeout(mut self, timeout: Duration) -> Self {
+        self.settings.idle_timeout = Some(timeout);
+        self
+    }
+
+    /// Sets how long a client may be slow before it is disconnected (default: 30 s).
     ///
     /// The headers of a request must arrive within this time. After that, a client is disconnected if it sends a
     /// request's body at less than 1 KiB/s, or reads a waiting response at less than 16 KiB/s, for this long.
     pub fn with_stall_timeout(mut self, timeout: Duration) -> Self {
-        self.settings.idle_timeout = timeout;
+        self.settings.stall_timeout = timeout;
+        self.settings.default_idle_timeout = timeout;
         self
     }
 
@@ -276,7 +286,7 @@ impl<C: Channel> GatewayBuilder<C> {
             // HTTP/1.1 has no go-away, so only a program that asks for TLS gets a maximum age.
             server: None,
             limit: ConnectionLimit::ReplacingIdle(state.settings.max_connections()),
-            stall_timeout: state.settings.idle_timeout,
+            stall_timeout: state.settings.stall_timeout,
             drain: drain.clone(),
             protocol: Http1(state),
         };

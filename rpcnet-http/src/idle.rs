@@ -15,6 +15,8 @@ use tokio::{
 
 use rpcnet_gateway::Busy;
 
+use crate::head_timer::HeadTimer;
+
 /// A connection on which writes fail if the client reads too slowly. The time limits for requests are in `connection`
 /// and `body`.
 #[derive(Debug)]
@@ -22,6 +24,7 @@ pub(crate) struct IdleTimeout<S> {
     stream: S,
     timeout: Duration,
     busy: Busy,
+    head_timer: HeadTimer,
     /// Runs while a write waits for the client to read.
     timer: Option<Pin<Box<Sleep>>>,
     /// The time that writes may still wait for the client. Decreases until the client has read enough.
@@ -33,8 +36,8 @@ pub(crate) struct IdleTimeout<S> {
 }
 
 impl<S> IdleTimeout<S> {
-    pub(crate) fn new(stream: S, timeout: Duration, busy: Busy) -> Self {
-        Self { stream, timeout, busy, timer: None, left: timeout, written: 0, ahead: Vec::new() }
+    pub(crate) fn new(stream: S, timeout: Duration, busy: Busy, head_timer: HeadTimer) -> Self {
+        Self { stream, timeout, busy, head_timer, timer: None, left: timeout, written: 0, ahead: Vec::new() }
     }
 
     fn limited(&mut self, written: Poll<io::Result<usize>>, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
@@ -90,8 +93,9 @@ impl<S: AsyncRead + Unpin> IdleTimeout<S> {
 impl<S: AsyncRead + Unpin> AsyncRead for IdleTimeout<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if self.ahead.is_empty() {
-            return Pin::new(&mut self.stream).poll_read(cx, buffer);
+            return Pin::new(&mut self.stream).poll_read(cx, buffer).map_ok(|()| self.head_timer.on_read());
         }
+        self.head_timer.on_read();
         let length = self.ahead.len().min(buffer.remaining());
         buffer.put_slice(&self.ahead[..length]);
         self.ahead.drain(..length);

@@ -111,6 +111,7 @@ mod catalog;
 mod connection;
 mod events;
 mod gateway;
+mod head_timer;
 mod headers;
 mod idle;
 mod linger;

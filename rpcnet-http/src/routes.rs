@@ -60,7 +60,7 @@ pub(crate) async fn respond<C: Channel>(
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     browsers::share(&state.settings, &exchange.head.headers, headers);
     if let Some(unread) = exchange.body {
-        linger::discard_body(&exchange.head, unread, &mut response, state.settings.idle_timeout);
+        linger::discard_body(&exchange.head, unread, &mut response, state.settings.stall_timeout);
     }
     meters::request(exchange.method, response.status(), start.elapsed());
     response

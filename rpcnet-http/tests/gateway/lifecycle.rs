@@ -144,3 +144,26 @@ async fn concurrent_requests_for_unknown_methods_share_their_refreshes() -> Test
     assert!((2..10).contains(&refreshes), "{refreshes}");
     Ok(())
 }
+
+#[tokio::test]
+async fn connection_outlasts_a_balancer_between_requests_but_not_within_a_head() -> TestResult {
+    let (_server, gateway) = start(|gateway| gateway).await?;
+    let mut stream = TcpStream::connect(gateway.local_addr()).await?;
+    for _ in 0..2 {
+        stream.write_all(b"GET /livez HTTP/1.1\r\n\r\n").await?;
+        read_until(&mut stream, "ok\n").await?;
+        tokio::time::pause();
+        tokio::time::sleep(Duration::from_secs(600)).await;
+        tokio::time::resume();
+    }
+    let (_server, gateway) = start(|gateway| {
+        gateway.with_idle_timeout(Duration::from_secs(3600)).with_stall_timeout(Duration::from_millis(200))
+    })
+    .await?;
+    let mut stream = TcpStream::connect(gateway.local_addr()).await?;
+    stream.write_all(b"GET /livez HTTP/1.1\r\n\r\n").await?;
+    read_until(&mut stream, "ok\n").await?;
+    stream.write_all(b"GET /livez HTTP/1.1\r\n").await?;
+    tokio::time::timeout(Duration::from_secs(60), stream.read_to_end(&mut Vec::new())).await??;
+    Ok(())
+}
