@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use crate::sys::runtime::Instant;
@@ -36,6 +37,8 @@ pub(crate) struct Lifecycle {
     connections: AtomicUsize,
     /// The part of `connections` that only stay open for this server's own calls.
     outgoing_only: AtomicUsize,
+    /// The numbers of calls and connections that the shutdown has given up, because their clients were lost.
+    abandoned: Mutex<(usize, usize)>,
     /// The number of [`Lifecycle::wait_for`] calls in progress. If there are none, the end of a call or connection
     /// sends no notification.
     waiting: AtomicUsize,
@@ -106,6 +109,17 @@ impl Lifecycle {
     /// Waits until the server starts shutting down.
     pub(crate) async fn draining(&self) {
         let _ = self.watch().wait_for(|phase| *phase != ServerPhase::Serving).await;
+    }
+
+    /// Records that the shutdown closes the connection of a lost client, which has `calls` in flight.
+    pub(crate) fn abandon(&self, calls: usize) {
+        let mut abandoned = self.abandoned.lock();
+        *abandoned = (abandoned.0 + calls, abandoned.1 + 1);
+    }
+
+    /// Returns the numbers of [abandoned](Self::abandon) calls and connections.
+    pub(crate) fn abandoned(&self) -> (usize, usize) {
+        *self.abandoned.lock()
     }
 
     /// Counts a connection until the guard is dropped.

@@ -153,6 +153,7 @@ async fn killed_client_with_calls_does_not_delay_shutdown() {
     observer.expect(Event::Started).await;
     // This closes the client's port, as the end of its process does.
     drop(proxy);
-    assert_eq!(server.shutdown(common::TEST_TIMEOUT).await, rpcnet::ShutdownOutcome::Complete);
+    let outcome = server.shutdown(common::TEST_TIMEOUT).await;
+    assert!(matches!(outcome, rpcnet::ShutdownOutcome::CutOff { calls: 1, connections: 1, .. }), "{outcome:?}");
     assert!(warnings.contain("client lost during the shutdown: its port is unreachable"));
 }

@@ -7,7 +7,7 @@ use crate::{RpcError, ServerConfig, target::NO_ADDR};
 
 /// The sockets of a server.
 pub(crate) struct Ports {
-    /// The address of the QUIC port, or [`NO_ADDR`] if there is none.
+    /// The address of the port for QUIC or TLS, or [`NO_ADDR`] if there is none.
     pub(crate) addr: SocketAddr,
     /// The UDP sockets, one for each endpoint.
     pub(crate) sockets: Vec<quic::Socket>,
@@ -74,7 +74,13 @@ impl Ports {
         let inherited = &mut std::mem::take(&mut self.listeners);
         #[cfg(feature = "tcp")]
         for addr in config.settings().listeners.addrs() {
-            self.listeners.push(super::tcp::bind(&addr, self.addr, inherited)?);
+            let is_only_port = matches!(addr, crate::config::ListenAddr::Tls) && self.sockets.is_empty();
+            let port = if is_only_port { config.settings().bind_addr } else { self.addr };
+            let listener = super::tcp::bind(&addr, port, inherited)?;
+            if is_only_port {
+                self.addr = crate::sys::sockets::ip_addr(&listener.socket).unwrap_or(port);
+            }
+            self.listeners.push(listener);
         }
         if let Some(shared) = &mut self.shared {
             shared.add_listeners(&self.listeners)?;

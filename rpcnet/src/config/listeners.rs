@@ -13,6 +13,7 @@ pub(crate) struct Listeners {
     /// Whether the server has no certificate, and so no QUIC port.
     is_without_tls: bool,
     has_tcp_fallback: bool,
+    is_tcp_only: bool,
     unix_socket: Option<PathBuf>,
     #[cfg(feature = "websocket")]
     pub(super) web_draft: super::web::WebDraft,
@@ -23,20 +24,24 @@ pub(crate) struct Listeners {
 
 /// A socket that listens for byte streams.
 pub(crate) enum ListenAddr {
-    /// TCP with TLS, at the address of the QUIC port.
+    /// TCP with TLS, at the server's address.
     Tls,
     WebSocket(SocketAddr),
     Unix(PathBuf),
 }
 
 impl Listeners {
-    pub(crate) fn has_quic(&self) -> bool {
+    pub(crate) fn has_tls(&self) -> bool {
         !self.is_without_tls
+    }
+
+    pub(crate) fn has_quic(&self) -> bool {
+        self.has_tls() && !self.is_tcp_only
     }
 
     pub(crate) fn addrs(&self) -> impl Iterator<Item = ListenAddr> {
         let addrs = [
-            self.has_tcp_fallback.then_some(ListenAddr::Tls),
+            (self.has_tcp_fallback || self.is_tcp_only).then_some(ListenAddr::Tls),
             #[cfg(feature = "websocket")]
             self.web.plaintext_addr.map(ListenAddr::WebSocket),
             // This comes last, so that no file is created if a port is in use.
@@ -75,6 +80,12 @@ impl ServerConfigBuilder {
         /// it serves `wss://` as well. Certificates and limits are the same as for QUIC. Requires the feature `tcp`.
         pub fn with_tcp_fallback(listens: bool) => listeners.has_tcp_fallback = listens;
 
+        /// Sets whether the server listens for TCP instead of QUIC (default: `false`). Requires the feature `tcp`.
+        ///
+        /// Use it in a service mesh, whose authorization UDP would bypass, and behind balancers that carry only TCP.
+        /// Clients connect fastest with `tcp://`.
+        pub fn with_tcp_only(is_only: bool) => listeners.is_tcp_only = is_only;
+
         /// Listens on a Unix socket as well, without TLS. Requires the feature `tcp`, and is not available on Windows.
         ///
         /// The permissions of the file and its directory decide who can connect. The process's umask applies, which
@@ -112,6 +123,7 @@ impl ServerConfigBuilder {
         if self.listeners.is_without_tls {
             let needs_tls = [
                 ("with_tcp_fallback", self.listeners.has_tcp_fallback),
+                ("with_tcp_only", self.listeners.is_tcp_only),
                 ("with_bind_addr", self.bind_addr.parsed() != super::IpAndPort::loopback().parsed()),
                 ("with_cert_and_key", self.identity.is_some()),
                 ("with_client_ca_cert", !self.trusted.is_empty()),

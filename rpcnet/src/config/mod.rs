@@ -52,7 +52,7 @@ pub(crate) use listeners::ListenAddr;
 #[cfg(websocket)]
 pub(crate) use proxy::Proxy;
 #[cfg(not(browser))]
-pub(crate) use server::InlineHandlers;
+pub(crate) use server::{InlineHandlers, ServerSettings};
 
 /// The timeout of calls whose channel and method set none.
 pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);

@@ -221,8 +221,9 @@ impl ServerConfig {
 /// | **start here** | [`with_bind_addr`](Self::with_bind_addr), [`with_cert_and_key`](Self::with_cert_and_key), [`with_max_message_size`](Self::with_max_message_size) |
 /// | certificates and TLS | [`with_identity`](Self::with_identity), [`with_certificate_reload_interval`](Self::with_certificate_reload_interval), [`with_cipher_suites`](Self::with_cipher_suites) |
 /// | client certificates | [`with_client_ca_cert`](Self::with_client_ca_cert), [`with_client_trust_domain`](Self::with_client_trust_domain), [`with_allowed_clients`](Self::with_allowed_clients), [`with_client_auth_optional`](Self::with_client_auth_optional) |
-/// | other transports (`tcp`) | `with_tcp_fallback`, `with_unix_socket` |
+/// | other transports (`tcp`) | `with_tcp_fallback`, `with_tcp_only`, `with_unix_socket` |
 /// | browsers (`websocket`) | `with_allowed_origins`, `with_development_origins`, `with_plaintext_websocket`, `with_trusted_proxies` |
+/// | health checks over HTTP (`websocket`) | `with_probe_addr` |
 /// | limits of calls and connections | [`with_max_concurrent_calls`](Self::with_max_concurrent_calls), [`with_max_unary_calls_per_connection`](Self::with_max_unary_calls_per_connection), [`with_max_streaming_calls_per_connection`](Self::with_max_streaming_calls_per_connection), [`with_max_connections`](Self::with_max_connections), [`with_max_concurrent_handshakes`](Self::with_max_concurrent_handshakes) |
 /// | limits of memory | [`with_max_depth`](Self::with_max_depth), [`with_memory_budget`](Self::with_memory_budget), [`with_max_memory_for_messages`](Self::with_max_memory_for_messages), [`with_max_memory_per_connection`](Self::with_max_memory_per_connection) |
 /// | timeouts | [`with_silence_timeout`](Self::with_silence_timeout), [`with_idle_timeout`](Self::with_idle_timeout), [`with_max_unary_timeout`](Self::with_max_unary_timeout), [`with_stall_timeout`](Self::with_stall_timeout), [`with_handshake_timeout`](Self::with_handshake_timeout), [`with_stuck_after`](Self::with_stuck_after), [`with_keep_alive_interval`](Self::with_keep_alive_interval), [`with_max_connection_age`](Self::with_max_connection_age) |
@@ -587,6 +588,12 @@ impl ServerConfigBuilder {
         let verifies_clients = !self.trusted.is_empty();
         self.connection.age_max.get_or_insert(verifies_clients.then_some(CHECK_INTERVAL_MAX));
         let connection = self.connection.check(None)?;
+        if connection.is_simulated() && self.listeners.has_tls() && !self.listeners.has_quic() {
+            return Err(ConfigError::setting(
+                "with_tcp_only",
+                "the simulated network has only QUIC: remove this setting",
+            ));
+        }
         #[cfg(feature = "development")]
         if self.development && self.identity.is_none() {
             self.identity = Some(IdentitySource::Loaded(Identity::self_signed(["localhost", "127.0.0.1", "::1"])?));
@@ -599,7 +606,7 @@ impl ServerConfigBuilder {
         }
         let first_identity = match &certificates.identity {
             Some(identity) => identity.clone(),
-            None if !self.listeners.has_quic() => Identity::without_certificate()?,
+            None if !self.listeners.has_tls() => Identity::without_certificate()?,
             None => return Err(no_identity()),
         };
         Ok(ServerConfig(Arc::new(ServerSettings {
@@ -632,7 +639,7 @@ impl ServerConfigBuilder {
                 "`with_client_auth_optional` admits every client that sends no certificate: remove one of the two \
                  settings, or restrict services with `#[rpcnet::service(allow = \"…\")]`"
             }
-            Some(_) if self.trusted.is_empty() && self.listeners.has_quic() => unverified,
+            Some(_) if self.trusted.is_empty() && self.listeners.has_tls() => unverified,
             Some(names) if names.is_empty() => {
                 "the list is empty, so no client could connect: add names, or remove the setting"
             }

@@ -10,6 +10,7 @@ use crate::ConfigError;
 #[derive(Clone, Debug, Default)]
 pub(super) struct WebDraft {
     plaintext_addr: Option<IpAndPort>,
+    probe_addr: Option<IpAndPort>,
     proxies: Vec<String>,
     origins: Vec<String>,
     development_origins: Vec<String>,
@@ -18,6 +19,8 @@ pub(super) struct WebDraft {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct WebSettings {
     pub(super) plaintext_addr: Option<SocketAddr>,
+    /// Whether the listener at `plaintext_addr` only answers health checks.
+    pub(crate) is_for_probes: bool,
     proxies: Vec<IpNet>,
     /// The origins as browsers send them.
     origins: Vec<String>,
@@ -32,6 +35,13 @@ impl ServerConfigBuilder {
         /// [`with_trusted_proxies`](Self::with_trusted_proxies).
         pub fn with_plaintext_websocket(addr: impl Into<IpAndPort>)
             => listeners.web_draft.plaintext_addr = Some(addr.into());
+
+        /// Listens for health checks over HTTP without TLS, such as the probes of Kubernetes. Requires the feature
+        /// `websocket`.
+        ///
+        /// Each request gets the status 200 or 503 for the server's [readiness](crate::Server::readiness), or 200 for
+        /// the path `/livez`. The port takes no calls, so the server may require client certificates.
+        pub fn with_probe_addr(addr: impl Into<IpAndPort>) => listeners.web_draft.probe_addr = Some(addr.into());
 
         /// Sets the proxies that may state a WebSocket client's address in `X-Forwarded-For` (default: none).
         ///
@@ -58,7 +68,7 @@ impl ServerConfigBuilder {
     }
 
     pub(super) fn check_web(&self) -> Result<WebSettings, ConfigError> {
-        let WebDraft { plaintext_addr, proxies, origins, development_origins } = &self.listeners.web_draft;
+        let WebDraft { plaintext_addr, probe_addr, proxies, origins, development_origins } = &self.listeners.web_draft;
         let origins = if self.development && origins.is_empty() { development_origins } else { origins };
         let invalid = |reason| ConfigError::setting("with_plaintext_websocket", reason);
         let plaintext_addr = plaintext_addr.as_ref().map(IpAndPort::parsed).transpose();
@@ -79,7 +89,20 @@ impl ServerConfigBuilder {
         }
         let proxies = proxies.iter().map(|text| network(text.trim())).collect::<Result<_, _>>()?;
         let origins = origins.iter().map(|text| allowed_origin(text.trim())).collect::<Result<_, _>>()?;
-        Ok(WebSettings { plaintext_addr, proxies, origins })
+        let invalid = |reason| ConfigError::setting("with_probe_addr", reason);
+        let probe_addr = probe_addr.as_ref().map(IpAndPort::parsed).transpose();
+        let probe_addr =
+            probe_addr.map_err(|given| invalid(format!("`{given}` is not a socket address: write `0.0.0.0:9464`")))?;
+        if probe_addr.is_some() && plaintext_addr.is_some() {
+            let reason = "the listener of `with_plaintext_websocket` answers health checks too: remove this setting";
+            return Err(invalid(reason.to_owned()));
+        }
+        Ok(WebSettings {
+            plaintext_addr: plaintext_addr.or(probe_addr),
+            is_for_probes: probe_addr.is_some(),
+            proxies,
+            origins,
+        })
     }
 }
 

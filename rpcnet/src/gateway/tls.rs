@@ -46,7 +46,7 @@ impl TlsServer {
     pub fn new(config: ServerConfig, protocols: &'static [&'static [u8]], allows_tls12: bool) -> Option<Self> {
         let versions = if allows_tls12 { Versions::Tls12And13 } else { Versions::Tls13 };
         let accounts = Accounts::new(config.settings().limits.clone(), 1);
-        config.settings().listeners.has_quic().then_some(Self { config, protocols, versions, accounts })
+        config.settings().listeners.has_tls().then_some(Self { config, protocols, versions, accounts })
     }
 
     /// Returns whether clients are asked for certificates.

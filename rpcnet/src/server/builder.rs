@@ -89,6 +89,7 @@ impl ServerBuilder {
             self.router.exempt(name, Exemption::Public)?;
         }
         let Self { config, router, node, started, .. } = self;
+        super::memory_check::warn_if_memory_is_short(config.settings());
         let local_addr = config.settings().bind_addr;
         let mut host = Host::new(&config, router, registry, node);
         host.login_policy = self.login.is_required().then(|| Arc::new(self.login));

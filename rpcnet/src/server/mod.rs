@@ -9,6 +9,7 @@ mod hooks;
 mod io;
 mod io_thread;
 mod load;
+mod memory_check;
 #[cfg(feature = "metrics")]
 mod metrics;
 mod open_entrances;

@@ -28,6 +28,8 @@ impl ServerShared {
                         self.add_open_entrance("the server's own wss://");
                     }
                 }
+                #[cfg(feature = "websocket")]
+                ListenAddr::WebSocket(_) if listeners.web.is_for_probes => {}
                 ListenAddr::WebSocket(_) if have_upgrade_hook => {}
                 ListenAddr::WebSocket(_) => self.add_open_entrance("the server's own ws://"),
                 ListenAddr::Unix(_) => self.add_open_entrance("the Unix socket"),

@@ -19,7 +19,7 @@ use crate::{
 pub enum ShutdownOutcome {
     /// All calls have ended, and all connected clients have received their responses.
     Complete,
-    /// The timeout passed before the shutdown was complete.
+    /// The timeout has passed, or the server has cancelled the calls of a client that no longer answered.
     #[non_exhaustive]
     CutOff {
         /// The number of cancelled calls.
@@ -44,7 +44,7 @@ impl Server {
     /// calls after 2 s and two round trips, with [`ErrorKind::Draining`](crate::ErrorKind::Draining), which
     /// guarantees that they did not run. The client is disconnected when it has its responses. A client that answers no
     /// pings is disconnected after half a second on a fast network, or after two seconds if it has calls in flight
-    /// or does not use QUIC.
+    /// or does not use QUIC. Its calls are cancelled, and count as [cut off](ShutdownOutcome::CutOff).
     ///
     /// Handlers that do not end by themselves, such as subscriptions, can wait for
     /// [`Context::draining`](crate::Context::draining).
@@ -83,8 +83,10 @@ impl Server {
             () = drained => true,
             () = sleep_until(cut_off) => false,
         };
-        let calls = self.calls_in_flight();
-        let connections = life.connections();
+        let (abandoned_calls, abandoned_connections) = life.abandoned();
+        let complete = complete && abandoned_calls == 0;
+        let calls = self.calls_in_flight() + abandoned_calls;
+        let connections = life.connections() + abandoned_connections;
         life.stop_within(end.saturating_duration_since(Instant::now()));
         // A handler that blocks an IO thread must not delay the shutdown indefinitely.
         let late = end.max(Instant::now() + STOP_TIME);

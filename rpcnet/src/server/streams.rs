@@ -234,9 +234,16 @@ async fn establish(
     let deadline = Instant::now() + shared.config.settings().handshake_timeout;
     let mut socket = tcp::prepare(TcpStream::from_std(stream).ok()?);
     // A connection without a single byte is a balancer's check of the port, and is not logged.
-    let first_byte = async { socket.fill_buf().await.ok()?.first().copied() };
-    in_time(shared, deadline, first_byte).await.ok().flatten()?;
+    let has_proxy_header = async {
+        let first = socket.fill_buf().await.ok().filter(|first| !first.is_empty())?;
+        Some(PROXY_HEADERS.iter().any(|header| first.starts_with(header)))
+    };
     let addr = peer.addr;
+    if in_time(shared, deadline, has_proxy_header).await.ok().flatten()? {
+        let advice = "rpcnet does not support it; turn it off at the balancer, such as HAProxy's `send-proxy`";
+        shared.host.accounts.log(addr, "the connection starts with the PROXY protocol: ", advice);
+        return None;
+    }
     in_time(shared, deadline, handshake(shared, socket, uses_tls, peer)).await.unwrap_or_else(|_| {
         shared.host.accounts.log_abandoned_handshake(addr, TIMED_OUT);
         None
@@ -277,5 +284,8 @@ async fn in_time<T>(
         () = shared.life().stopped() => Ok(None),
     }
 }
+
+/// The starts of the versions 1 and 2 of the PROXY protocol.
+const PROXY_HEADERS: [&[u8]; 2] = [b"PROXY ", b"\r\n\r\n\0\r\nQUIT\n"];
 
 const TIMED_OUT: &str = "TLS or HTTP exceeded the handshake timeout";

@@ -73,7 +73,13 @@ impl Server {
     /// Returns the address of [`with_plaintext_websocket`](crate::ServerConfigBuilder::with_plaintext_websocket), with
     /// the port that the system has assigned.
     pub fn plaintext_websocket_addr(&self) -> Option<SocketAddr> {
-        self.plaintext_websocket_addr
+        self.plaintext_websocket_addr.filter(|_| self.probe_addr().is_none())
+    }
+
+    /// Returns the address of [`with_probe_addr`](crate::ServerConfigBuilder::with_probe_addr), with the port that the
+    /// system has assigned.
+    pub fn probe_addr(&self) -> Option<SocketAddr> {
+        self.plaintext_websocket_addr.filter(|_| self.shared.config.settings().listeners.web.is_for_probes)
     }
 }
 
@@ -178,7 +184,9 @@ pub(super) async fn handshake(
 ) -> Option<(AdmittedClient, Socket)> {
     let accepted = Mutex::new(None);
     let service = service_fn(|request| {
-        let mut answer = admit(shared, request, &peer, uses_tls);
+        let is_probe = !uses_tls && shared.config.settings().listeners.web.is_for_probes;
+        let mut answer =
+            if is_probe { answer_probe(shared, &request) } else { admit(shared, request, &peer, uses_tls) };
         let accepted = &accepted;
         async move {
             if let Some(hook) = &shared.upgrade_hook {
@@ -288,6 +296,13 @@ fn admit<B>(shared: &Arc<ServerShared>, mut request: Request<B>, peer: &RemoteEn
         }
         Err(error) => Answer::Final(plain_text(StatusCode::SERVICE_UNAVAILABLE, error.to_string())),
     }
+}
+
+fn answer_probe<B>(shared: &ServerShared, request: &Request<B>) -> Answer {
+    Answer::Final(match request.uri().path() {
+        "/livez" => plain_text(StatusCode::OK, "alive".to_owned()),
+        _ => health(shared),
+    })
 }
 
 /// Answers a health check. The reasons are left out, because anyone can ask.

@@ -4,6 +4,8 @@
 //! `cfg(browser)` selects whole modules.
 
 #[cfg(not(browser))]
+pub(crate) mod cgroup;
+#[cfg(not(browser))]
 pub(crate) mod closed_port;
 #[cfg(not(browser))]
 pub(crate) mod datagrams;

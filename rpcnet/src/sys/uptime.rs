@@ -19,11 +19,25 @@ pub(crate) fn uptime() -> Duration {
 }
 
 /// Returns the time since this function was first called. On Windows, that includes suspensions.
-#[cfg(not(any(linux, macos)))]
+#[cfg(not(any(linux, macos, browser)))]
 pub(crate) fn uptime() -> Duration {
     use std::sync::LazyLock;
 
     use super::runtime::SystemInstant;
     static START: LazyLock<SystemInstant> = LazyLock::new(SystemInstant::now);
     START.elapsed()
+}
+
+/// Returns the time since this function was first called. It follows the date, because `performance.now()` stops while
+/// most systems sleep. It never decreases.
+#[cfg(browser)]
+pub(crate) fn uptime() -> Duration {
+    use parking_lot::Mutex;
+    use web_time::SystemTime;
+    static LAST: Mutex<Option<(SystemTime, Duration)>> = Mutex::new(None);
+    let now = SystemTime::now();
+    let mut last = LAST.lock();
+    let uptime = last.map_or(Duration::ZERO, |(at, uptime)| uptime + now.duration_since(at).unwrap_or_default());
+    *last = Some((now, uptime));
+    uptime
 }

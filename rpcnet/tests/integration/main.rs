@@ -71,6 +71,8 @@ mod mistyped_settings;
 mod networks;
 mod other_executor;
 mod plain_returns;
+#[cfg(feature = "websocket")]
+mod platforms;
 mod port_unreachable;
 mod raw;
 mod raw_streams;

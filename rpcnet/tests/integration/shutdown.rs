@@ -252,7 +252,8 @@ async fn unreachable_clients_do_not_delay_shutdown() {
     let _call = tokio::spawn(busy.wait());
     observer.expect(Event::Started).await;
     proxy.swallow(true);
-    assert_eq!(server.shutdown(PATIENT).await, ShutdownOutcome::Complete);
+    let outcome = server.shutdown(PATIENT).await;
+    assert!(matches!(outcome, ShutdownOutcome::CutOff { calls: 1, connections: 1, .. }), "{outcome:?}");
     observer.expect(Event::Dropped).await;
     drop((client, idle));
 }

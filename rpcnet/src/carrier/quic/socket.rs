@@ -55,6 +55,9 @@ impl Socket {
         match self {
             Self::System(socket, role) => {
                 let buffer_bytes = sockets::enlarge_receive_buffer(&socket, RECEIVE_BUFFER_BYTES)?;
+                if role.is_some() && buffer_bytes < RECEIVE_BUFFER_BYTES && !socket.local_addr()?.ip().is_loopback() {
+                    log_small_buffer(buffer_bytes);
+                }
                 sockets::enlarge_send_buffer(&socket)?;
                 let (provider, handle) = udp::Provider::new(socket, role, settings)?;
                 Ok((Io::System(provider), handle, Controllers::new(choice, buffer_bytes)))
@@ -69,6 +72,18 @@ impl Socket {
             }
         }
     }
+}
+
+/// Logs once for all sockets. It is no warning, because calls succeed, and a container cannot change the limit.
+fn log_small_buffer(bytes: usize) {
+    static LOGGED: std::sync::Once = std::sync::Once::new();
+    LOGGED.call_once(|| {
+        tracing::info!(
+            bytes,
+            wanted = RECEIVE_BUFFER_BYTES,
+            "the UDP receive buffer is small, so bursts lose packets: raise `net.core.rmem_max` on the host, or use TCP"
+        );
+    });
 }
 
 impl Provider for Io {

@@ -7,8 +7,8 @@ impl ServerConfig {
     /// Returns a builder like [`from_env`](Self::from_env), for a server that also starts without any settings.
     ///
     /// The server is in [development mode](Self::development), unless there is a settings file, or a variable sets
-    /// `cert`, `development` or `without_tls`. By default, it listens on `default_addr` for QUIC, and with the feature
-    /// `tcp` also for TCP. With `without_tls` and the feature `websocket`, it listens there for WebSocket instead,
+    /// `cert`, `development` or `without_tls`. By default, it listens on `bind_addr` or else `default_addr`, for QUIC, and
+    /// with the feature `tcp` also for TCP. With `without_tls` and the feature `websocket`, it listens there for WebSocket instead,
     /// unless the settings name a listener. Requires the features `config` and `development`.
     ///
     /// ```no_run
@@ -45,10 +45,15 @@ fn load_server(input: &Input, default_addr: IpAndPort) -> Result<ServerConfigBui
     let defaults = if chooses_mode(input, &settings) { ServerConfig::builder() } else { ServerConfig::development() };
     let mut builder = server::apply(&settings, defaults)?;
     if settings.get("without_tls", Value::parse)? == Some(true) {
+        // An image may set the address, and a platform can add variables but not remove them.
+        let bind_addr = std::mem::replace(&mut builder.bind_addr, IpAndPort::loopback());
+        let addr = if settings.contains("bind_addr") { bind_addr } else { default_addr };
         #[cfg(feature = "websocket")]
         if !settings.contains("plaintext_websocket") && !settings.contains("unix_socket") {
-            builder = builder.with_plaintext_websocket(default_addr);
+            builder = builder.with_plaintext_websocket(addr);
         }
+        #[cfg(not(feature = "websocket"))]
+        drop(addr);
         return Ok(builder);
     }
     if !settings.contains("bind_addr") {
@@ -120,6 +125,17 @@ mod tests {
             assert_eq!(listeners.addrs().count(), 1);
             assert_eq!(listeners.web.plaintext_addr.map(|addr| addr.port()), port);
             assert!(!listeners.web.allows_origin(PAGE.as_bytes()));
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn address_of_an_image_also_applies_without_tls() -> Result<(), ConfigError> {
+        let image = [("SERVER_WITHOUT_TLS", "true"), ("SERVER_BIND_ADDR", "0.0.0.0:7443")];
+        for (added, addr) in [(None, "0.0.0.0:7443"), (Some(("SERVER_PLAINTEXT_WEBSOCKET", "0.0.0.0:9")), "0.0.0.0:9")]
+        {
+            let config = server(&Vec::from_iter(image.into_iter().chain(added)))?;
+            assert_eq!(config.settings().listeners.web.plaintext_addr, addr.parse().ok());
         }
         Ok(())
     }

@@ -54,6 +54,8 @@ section! { "server", ServerConfig, ServerConfigBuilder, [
     }),
     ("client_auth_optional", |builder, value| Ok(builder.with_client_auth_optional(value.parse()?))),
     ("allowed_clients", |builder, value| Ok(builder.with_allowed_clients(value.words()?))),
+    with_feature!("tcp", "tcp_only", |builder, value| Ok(builder.with_tcp_only(value.parse()?))),
+    with_feature!("websocket", "probe_addr", |builder, value| Ok(builder.with_probe_addr(value.string()?))),
     with_feature!("tcp", "unix_socket", |builder, value| Ok(builder.with_unix_socket(value.literal_path()?))),
     with_feature!("websocket", "plaintext_websocket", |builder, value| {
         Ok(builder.with_plaintext_websocket(value.string()?))

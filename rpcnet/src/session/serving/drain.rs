@@ -31,6 +31,7 @@ use crate::{
     limits::Resource,
     proto::{CloseCode, LANES_MAX, ProtocolError},
     sys::random::RepeatableMap,
+    timing::log_limit::LogLimit,
 };
 
 /// The work that must finish before a connection can be closed.
@@ -117,18 +118,31 @@ impl Session {
     /// Waits until the server shuts down and this connection can be closed.
     pub(super) async fn drained(&self) -> CloseCode {
         self.host.accounts.life.draining().await;
-        let peer = self.share.link.peer_addr();
         // The future is boxed, because it would make all connections larger.
         let drained = async {
             tokio::select! {
                 code = self.deliver_responses() => return code,
-                () = self.unresponsive() => tracing::debug!(%peer, "client lost during the shutdown: pings unanswered"),
-                _ = self.carrier.peer_gone() => tracing::debug!(%peer, "client lost during the shutdown: its port is unreachable"),
+                () = self.unresponsive() => self.abandon("pings unanswered"),
+                _ = self.carrier.peer_gone() => self.abandon("its port is unreachable"),
                 () = self.cancel_on_stop() => {}
             }
             CloseCode::Done
         };
         Box::pin(drained).await
+    }
+
+    /// Records the loss of the client during a shutdown, which cancels its calls.
+    fn abandon(&self, evidence: &str) {
+        static LOG: LogLimit = LogLimit::new();
+        let peer = self.share.link.peer_addr();
+        let calls = self.share.usage(Resource::Calls).connection;
+        if calls == 0 {
+            return tracing::debug!(%peer, "client lost during the shutdown: {evidence}");
+        }
+        self.host.accounts.life.abandon(calls);
+        if let Some(suppressed) = LOG.next_line("client lost during the shutdown") {
+            tracing::warn!(%peer, cancelled_calls = calls, suppressed, "client lost during the shutdown: {evidence}");
+        }
     }
 
     /// Pings the client until too many pings in a row are unanswered. Counts pings instead of measuring the time, which

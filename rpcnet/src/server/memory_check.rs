@@ -1,0 +1,54 @@
+//! Warns of limits that cannot fit the memory of the server's container.
+
+use crate::{config::ServerSettings, limits::WhenFull, sys::cgroup};
+
+pub(super) fn warn_if_memory_is_short(settings: &ServerSettings) {
+    if settings.connection.is_simulated() {
+        return;
+    }
+    if let Some(warning) = cgroup::memory_limit().and_then(|limit| warning(settings, limit)) {
+        tracing::warn!("{warning}");
+    }
+}
+
+fn warning(settings: &ServerSettings, limit: u64) -> Option<String> {
+    let budget = settings.limits.buffer_bytes_max() as u64;
+    // The responses of clients have a budget of their own.
+    let factor = PEAK_FACTOR * if settings.connection.is_duplex { 2 } else { 1 };
+    let setting = match settings.limits.when_full() {
+        WhenFull::Wait => "`with_memory_budget` (RPCNET_SERVER_MEMORY_BUDGET)",
+        WhenFull::Refuse => "`with_max_memory_for_messages` (RPCNET_SERVER_MAX_MEMORY_FOR_MESSAGES)",
+    };
+    let peak = budget.saturating_mul(factor);
+    let [peak_mib, limit_mib, fitting_mib] = [peak, limit, limit / factor].map(|bytes| bytes / MIB);
+    (peak > limit).then(|| {
+        format!(
+            "the server may be killed under load: messages can take {peak_mib} MiB, but its cgroup has {limit_mib} MiB; \
+             lower {setting} to at most {fitting_mib} MiB, or raise the container's limit"
+        )
+    })
+}
+
+/// The peak of a process under heavy traffic, as a multiple of its budget. Decoding and the allocator take the rest.
+const PEAK_FACTOR: u64 = 3;
+const MIB: u64 = 1 << 20;
+
+#[cfg(all(test, feature = "development"))]
+mod tests {
+    use super::*;
+    use crate::{ServerConfig, ServerConfigBuilder};
+
+    fn warning_for(config: ServerConfigBuilder, limit_mib: u64) -> Option<String> {
+        warning(config.build().expect("valid").settings(), limit_mib * MIB)
+    }
+
+    #[test]
+    fn advice_for_a_small_container_ends_the_warning() {
+        assert_eq!(warning_for(ServerConfig::development(), 512), None);
+        let text = warning_for(ServerConfig::development(), 256).expect("too small");
+        assert!(text.contains("`with_memory_budget` (RPCNET_SERVER_MEMORY_BUDGET) to at most 85 MiB"), "{text}");
+        assert_eq!(warning_for(ServerConfig::development().with_memory_budget(85 << 20), 256), None);
+        let text = warning_for(ServerConfig::development().with_max_memory_for_messages(1 << 30), 512);
+        assert!(text.is_some_and(|text| text.contains("with_max_memory_for_messages")));
+    }
+}

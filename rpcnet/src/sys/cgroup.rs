@@ -1,0 +1,51 @@
+//! Reads the memory limit of this process's control group. Systems without these files have none.
+
+use std::{fs, path::Path};
+
+/// Returns the lowest memory limit of this process's group and its ancestors, in bytes.
+pub(crate) fn memory_limit() -> Option<u64> {
+    limit_in(Path::new("/sys/fs/cgroup"), &fs::read_to_string("/proc/self/cgroup").ok()?)
+}
+
+/// `groups` has a line `ID:CONTROLLERS:PATH` for each hierarchy below `root`.
+fn limit_in(root: &Path, groups: &str) -> Option<u64> {
+    let limit = |line: &str| {
+        let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
+        let (mount, file) = match controllers {
+            "" => (root.to_owned(), "memory.max"),
+            "memory" => (root.join("memory"), "memory.limit_in_bytes"),
+            _ => return None,
+        };
+        // A container may have only its own group, at the mount point. `max` is no number.
+        let read = |group: &Path| fs::read_to_string(mount.join(group).join(file)).ok()?.trim().parse().ok();
+        Path::new(path.trim_start_matches('/')).ancestors().filter_map(read).min()
+    };
+    groups.lines().filter_map(limit).min()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn limit(groups: &str, files: &[(&str, &str)]) -> Option<u64> {
+        let root = tempfile::tempdir().expect("a folder");
+        for (file, text) in files {
+            let file = root.path().join(file);
+            fs::create_dir_all(file.parent().expect("below the root")).expect("writable");
+            fs::write(file, text).expect("writable");
+        }
+        limit_in(root.path(), groups)
+    }
+
+    #[test]
+    fn finds_the_lowest_limit_in_both_versions() {
+        assert_eq!(limit("0::/\n", &[("memory.max", "512\n")]), Some(512));
+        assert_eq!(limit("0::/\n", &[("memory.max", "max\n")]), None);
+        assert_eq!(limit("0::/pod/app\n", &[("pod/memory.max", "256\n"), ("pod/app/memory.max", "max\n")]), Some(256));
+        assert_eq!(
+            limit("5:cpu:/a\n4:memory:/docker/1f\n0::/\n", &[("memory/memory.limit_in_bytes", "64\n")]),
+            Some(64)
+        );
+        assert_eq!(limit("0::/\n", &[]), None);
+    }
+}
