@@ -23,7 +23,7 @@ use crate::{
     sync::{change::Change, outputs},
 };
 
-/// Create a project with a service, a server, a client and a Dockerfile
+/// Create a project with a service, a server, a client, a Dockerfile and a manifest for Kubernetes
 ///
 /// The project depends on the source of rpcnet that the CLI was installed from: a folder, a commit of a Git
 /// repository, or unpacked packages.

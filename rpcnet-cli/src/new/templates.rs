@@ -14,6 +14,7 @@ pub(super) const RUST: &[Template] = &[
     (".dockerignore", include_str!("../../templates/dockerignore")),
     (".gitignore", include_str!("../../templates/gitignore")),
     ("README.md", include_str!("../../templates/README.md")),
+    ("kubernetes.yaml", include_str!("../../templates/kubernetes.yaml")),
     ("schema.lock", LOCK),
     ("src/lib.rs", include_str!("../../templates/src/lib.rs")),
     ("src/bin/server.rs", include_str!("../../templates/src/bin/server.rs")),
@@ -92,7 +93,18 @@ pub(super) fn with_line_feeds(template: &str) -> String {
 pub(super) fn fill(template: &str, name: &str) -> String {
     // Replaces `hello_rpc` first, because the new package name may contain this text.
     let text = template.replace("hello_rpc", &name.replace('-', "_")).replace("hello-rpc", name);
-    text.replace("{image}", &image_name(name))
+    text.replace("{image}", &image_name(name)).replace("{service}", &service_name(name))
+}
+
+/// Returns the name of the project's objects in Kubernetes, which is a DNS label that starts with a letter.
+fn service_name(name: &str) -> String {
+    const LABEL_BYTES_MAX: usize = 63;
+    let image = image_name(name);
+    // YAML reads these as other values than text.
+    let is_keyword = ["y", "n", "yes", "no", "on", "off", "null", "true", "false"].contains(&image.as_str());
+    let is_valid = image.starts_with(|first: char| first.is_ascii_alphabetic()) && !is_keyword;
+    let name = if is_valid { image } else { format!("app-{image}") };
+    name.chars().take(LABEL_BYTES_MAX).collect::<String>().trim_end_matches('-').to_owned()
 }
 
 /// Returns the name of the project's image. Docker accepts no capitals, and separators only between words.
@@ -146,13 +158,23 @@ docker run --rm --publish 127.0.0.1:7480:7480 --env RPCNET_SERVER_WITHOUT_TLS=tr
     (".dockerignore", "**/.git", ".nginx\n**/.git"),
     (
         "Dockerfile",
-        "# Development mode refuses this address, so the container needs settings: set RPCNET_CONFIG to a mounted file.
-ENV RPCNET_SERVER_BIND_ADDR=0.0.0.0:7443
-EXPOSE 7443/udp 7443/tcp",
+        "EXPOSE 7443/udp 7443/tcp",
         "# Run `npm run build --prefix web` first. README.md lists the variables for a proxy in front of this port.
 COPY web/dist web/dist
-ENV WEB_ADDR=0.0.0.0:7480
 EXPOSE 7480/tcp",
+    ),
+    (
+        "Dockerfile",
+        "RPCNET_SERVER_BIND_ADDR=${RPCNET_SERVER_BIND_ADDR:-0.0.0.0:${PORT:-7443}}",
+        "WEB_ADDR=${WEB_ADDR:-0.0.0.0:${PORT:-7480}}",
+    ),
+    (
+        "kubernetes.yaml",
+        "          env:\n",
+        "          env:
+            # The page's port has no TLS. To publish it, follow README.md, and put an ingress in front of it.
+            - { name: WEB_ADDR, value: \"127.0.0.1:7480\" }
+",
     ),
     ("src/lib.rs", "use rpcnet", "pub mod login;\npub mod web;\n\nuse rpcnet"),
     (SERVER, "use rpcnet", "use hello_rpc::{login, web};\nuse rpcnet"),
@@ -179,6 +201,12 @@ EXPOSE 7480/tcp",
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn service_name_is_a_dns_label_and_text_in_yaml() {
+        assert_eq!(["My_App", "_7up", "on"].map(service_name), ["my-app", "app-7up", "app-on"]);
+        assert_eq!(service_name(&format!("{}-b", "a".repeat(62))), "a".repeat(62));
+    }
 
     #[test]
     fn every_edit_for_the_web_finds_its_text() {

@@ -1,4 +1,4 @@
-"""Calls the server. Usage: run client.py [HOST:PORT]"""
+"""Calls the server. Usage: run client.py [HOST:PORT | URL]"""
 
 import asyncio
 import os
@@ -12,7 +12,8 @@ import rpcnet
 
 
 async def main(address: str) -> None:
-    async with rpcnet.Client(f"tcp://{address}", config()) as connection:
+    target = address if "://" in address else f"tcp://{address}"
+    async with rpcnet.Client(target, config()) as connection:
         greeting = GreetingClient(connection)
         response = await greeting.greet(GreetRequest(name="Ada"))
         print(response.message)

@@ -21,6 +21,7 @@ fn creates_a_project_that_depends_on_the_source_of_the_command() -> TestResult {
         "Cargo.toml",
         "Dockerfile",
         "README.md",
+        "kubernetes.yaml",
         "schema.lock",
         "src/bin/client.rs",
         "src/bin/server.rs",

@@ -13,6 +13,8 @@ async fn main() -> ExitCode {
 }
 
 async fn run() -> Result<(), Box<dyn Error>> {
+    // Other libraries panic without a default if a dependency adds rustls's second provider.
+    _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let addr = env::args().nth(1).unwrap_or("127.0.0.1:7443".into());
     let config = ClientConfig::from_env_or_development()?.build()?;
     let client = GreetingClient::connect(addr, config).await?;

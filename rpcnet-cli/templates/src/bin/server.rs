@@ -33,6 +33,8 @@ async fn main() -> ExitCode {
 
 async fn run() -> Result<(), Box<dyn Error>> {
     tracing_subscriber::fmt::init();
+    // Other libraries panic without a default if a dependency adds rustls's second provider.
+    _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     #[cfg(unix)]
     let (mut terminate, mut interrupt) = (
         signal(SignalKind::terminate())?,
