@@ -14,8 +14,9 @@ RUN --mount=type=cache,target=/source/target \
     && mkdir -p /image/bin /image/etc \
     && cp "target/release/$PACKAGE" /image/bin/program \
     && cp target/release/rpcnet /image/bin/
-# The final image contains only these programs and the libraries that they use: no shell and no package manager.
+# The final image contains only these programs, their libraries and the public CAs: no shell and no package manager.
 RUN ldd /image/bin/* | grep -o '/lib[^ ]*' | sort --unique | xargs cp --dereference --parents --target-directory /image \
+    && cp --parents /etc/ssl/certs/ca-certificates.crt /image \
     && echo 'hosts: files dns' > /image/etc/nsswitch.conf
 
 FROM scratch
@@ -25,7 +26,7 @@ USER 65532:65532
 EXPOSE 7443/udp 7443/tcp 7444/udp
 # Metrics, health checks and the dashboard.
 EXPOSE 9464/tcp
-# Uses the certificates that the variables RPCNET_CLIENT_… name.
+# Uses the certificates that the variables RPCNET_CLIENT_… name. With another PORT, replace this check.
 HEALTHCHECK --interval=10s --timeout=3s --start-period=10s \
     CMD ["/bin/rpcnet", "probe", "localhost:7443", "--timeout", "2s"]
 ENTRYPOINT ["/bin/program"]

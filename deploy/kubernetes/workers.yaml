@@ -22,6 +22,8 @@ spec:
     matchLabels: { app.kubernetes.io/name: rpcnet, app.kubernetes.io/component: worker }
   # Each new pod is ready before an old one stops.
   strategy: { rollingUpdate: { maxSurge: 1, maxUnavailable: 0 } }
+  # DNS may cache the service's addresses for 30 s. No cached answer must list only pods that have stopped.
+  minReadySeconds: 35
   template:
     metadata:
       labels: { app.kubernetes.io/name: rpcnet, app.kubernetes.io/component: worker }
@@ -69,7 +71,7 @@ spec:
             httpGet: { path: /readyz, port: admin }
             periodSeconds: 5
           lifecycle:
-            # Lets DNS forget the pod before it stops. Then the program drains: its clients move their calls to other pods.
+            # Lets the service forget the pod before it stops. Then the program drains: its clients move their calls to other pods.
             preStop: { sleep: { seconds: 3 } }
           resources:
             requests: { cpu: 250m, memory: 64Mi }

@@ -108,14 +108,22 @@ groups:
           summary: "{{ $labels.instance }} keeps refusing callers: {{ $labels.reason }}"
           runbook: RUNBOOK.md#rpcnetcallersareincompatible
       - alert: RpcnetCertificateExpires
-        expr: (rpcnet_server_certificate_expiry_seconds or rpcnet_client_certificate_expiry_seconds) - time() < 7 * 86400
+        # Short-lived certificates, as of SPIRE, are replaced again and again. They alert in their last ten minutes.
+        expr: >
+          ((rpcnet_server_certificate_expiry_seconds or rpcnet_client_certificate_expiry_seconds) - time() < 7 * 86400
+            unless on (job)
+              (changes(rpcnet_server_certificate_expiry_seconds[3d]) > 1 or changes(rpcnet_client_certificate_expiry_seconds[3d]) > 1))
+          or (rpcnet_server_certificate_expiry_seconds or rpcnet_client_certificate_expiry_seconds) - time() < 600
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "a certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           runbook: RUNBOOK.md#rpcnetcertificateexpires
       - alert: RpcnetAuthorityExpires
-        expr: (rpcnet_server_authority_expiry_seconds or rpcnet_client_authority_expiry_seconds) - time() < 14 * 86400
+        expr: >
+          (rpcnet_server_authority_expiry_seconds or rpcnet_client_authority_expiry_seconds) - time() < 14 * 86400
+          unless on (job)
+            (changes(rpcnet_server_certificate_expiry_seconds[3d]) > 1 or changes(rpcnet_client_certificate_expiry_seconds[3d]) > 1)
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -178,6 +178,25 @@ tests:
               summary: a certificate of b expires in 1d 0h 0m 0s
               runbook: RUNBOOK.md#rpcnetcertificateexpires
 
+  - name: short-lived certificates
+    interval: 1m
+    input_series:
+      # It lasts an hour, and is replaced twice, after 30 minutes each.
+      - series: 'rpcnet_server_certificate_expiry_seconds{job="rpcnet", instance="a"}'
+        values: 3600x29 5400x29 7200x70
+      - series: 'rpcnet_server_authority_expiry_seconds{job="rpcnet", instance="a"}'
+        values: 86400x130
+    alert_rule_test:
+      - { alertname: RpcnetCertificateExpires, eval_time: 80m, exp_alerts: [] }
+      - { alertname: RpcnetAuthorityExpires, eval_time: 80m, exp_alerts: [] }
+      - alertname: RpcnetCertificateExpires
+        eval_time: 117m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: rpcnet, instance: a }
+            exp_annotations:
+              summary: a certificate of a expires in 3m 0s
+              runbook: RUNBOOK.md#rpcnetcertificateexpires
+
   - name: cluster
     interval: 30s
     input_series:

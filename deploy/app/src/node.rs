@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use anyhow::ensure;
 use rpcnet::{ClientConfig, Server, ServerConfig, Service, ShutdownOutcome, metrics::CallMetrics};
 use rpcnet_admin::{Admin, Metrics};
 use rpcnet_cluster::{ClusterClient, ClusterConfig, ClusterServer, ServerBuilderExt, metrics::MetricsObserver};
@@ -10,7 +9,7 @@ use tokio::sync::oneshot;
 
 use crate::{
     service::{ShopServer, Worker},
-    settings::{advertised_address, variable},
+    settings::{address_of_platform, advertised_address, variable},
 };
 
 /// Runs a worker until `stopped` completes.
@@ -46,7 +45,11 @@ async fn start(service: impl Service) -> anyhow::Result<ClusterServer> {
     if let Some(address) = advertised_address()? {
         node = node.with_advertise_server_addr(address);
     }
-    let server = Server::builder(ServerConfig::from_env()?.build()?)
+    let mut config = ServerConfig::from_env()?;
+    if let Some(address) = address_of_platform()? {
+        config = config.with_bind_addr(address);
+    }
+    let server = Server::builder(config.build()?)
         .interceptor(CallMetrics::server())
         .service(service)
         .health(env!("CARGO_PKG_VERSION"))
@@ -69,10 +72,9 @@ async fn serve(server: ClusterServer, metrics: Metrics, stopped: impl Future<Out
         .start()
         .await?;
     stopped.await;
-    ensure!(
-        server.shutdown(SHUTDOWN_TIMEOUT).await == ShutdownOutcome::Complete,
-        "some calls did not complete in time"
-    );
+    if let ShutdownOutcome::CutOff { calls, .. } = server.shutdown(SHUTDOWN_TIMEOUT).await {
+        tracing::warn!(calls, "the shutdown has cancelled calls");
+    }
     tracing::info!("stopped");
     Ok(())
 }

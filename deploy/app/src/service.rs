@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::{Stream, StreamExt, stream};
 use tokio::time::sleep;
 
 /// An example service for a shop.
@@ -15,6 +16,10 @@ pub(crate) trait Shop {
     /// `node.internal`, such as the nodes, may call this method.
     #[rpc(timeout = "10s", allow = "node.internal")]
     async fn order(&self, item: u64) -> u64;
+
+    /// Returns the numbers of the items on offer, one after the other. The stream continues if its server stops.
+    #[rpc(resume = from)]
+    async fn offers(&self, from: u64) -> impl Stream<Item = u64>;
 }
 
 /// The workers' handler, which computes the results.
@@ -32,4 +37,13 @@ impl Shop for Worker {
     async fn order(&self, item: u64) -> u64 {
         self.price(item).await
     }
+
+    async fn offers(&self, from: u64) -> impl Stream<Item = u64> {
+        stream::iter(from..).then(|item| async move {
+            sleep(OFFER_INTERVAL).await;
+            item
+        })
+    }
 }
+
+const OFFER_INTERVAL: Duration = Duration::from_millis(100);

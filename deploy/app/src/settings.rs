@@ -17,6 +17,14 @@ where
     text.parse().with_context(|| format!("{name}: invalid value `{text}`"))
 }
 
+/// Returns the address for the variable `PORT`, unless rpcnet's own variable sets one.
+pub(crate) fn address_of_platform() -> anyhow::Result<Option<SocketAddr>> {
+    if env::var_os("PORT").is_none() || env::var_os("RPCNET_SERVER_BIND_ADDR").is_some() {
+        return Ok(None);
+    }
+    Ok(Some(SocketAddr::from(([0, 0, 0, 0], variable("PORT", "")?))))
+}
+
 /// Returns the address at which other nodes can reach this one, or `None` if the configuration already specifies it.
 ///
 /// If the server listens on all addresses, as in a container, this is the address from which packets to the seeds are
@@ -25,7 +33,7 @@ pub(crate) fn advertised_address() -> anyhow::Result<Option<SocketAddr>> {
     if env::var_os("RPCNET_CLUSTER_ADVERTISE_SERVER_ADDR").is_some() {
         return Ok(None);
     }
-    let bind: SocketAddr = variable("RPCNET_SERVER_BIND_ADDR", "127.0.0.1:0")?;
+    let bind = address_of_platform()?.map_or_else(|| variable("RPCNET_SERVER_BIND_ADDR", "127.0.0.1:0"), Ok)?;
     if !bind.ip().is_unspecified() {
         return Ok(None);
     }
