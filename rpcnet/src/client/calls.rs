@@ -1,20 +1,14 @@
-//! Sends the calls of a [`Client`], and repeats them on its next connection.
+//! Makes a [`Client`] a channel, and starts its streaming calls.
 
 use std::sync::Arc;
 
-use futures::future::BoxFuture;
-
-use super::{Client, Status};
+use super::{Client, Status, repetitions::Repetitions};
 use crate::{
-    ErrorKind, Executed, RpcError,
-    call::{
-        AnyRequest, FailedAttempts, Phase, Response, StreamingCall, UnaryCall, Verdict,
-        owner::{CallOwner, needs_login},
-    },
-    channel::{Availability, Channel, Halves, Pending, Properties, RawChannel, streaming::first_response},
-    proto::{self, Outlook},
-    session::calling::{Connection, ResponseFuture, Waiter},
-    sys::runtime::Instant,
+    ErrorKind, RpcError,
+    call::{AnyRequest, Phase, Response, StreamingCall, UnaryCall, Verdict},
+    channel::{Availability, Channel, Halves, Pending, Properties, RawChannel},
+    proto::Outlook,
+    session::calling::{Connection, Waiter},
 };
 
 impl Channel for Client {}
@@ -25,7 +19,7 @@ impl RawChannel for Client {
     }
 
     fn unary<'a>(&'a self, call: &'a UnaryCall, request: AnyRequest<'a>) -> Pending<'a, Response> {
-        Box::pin(self.send_unary(call, request, FailedAttempts::default(), None))
+        Box::pin(self.send_unary(call, request, Repetitions::default()))
     }
 
     fn streaming<'a>(&'a self, call: &'a mut StreamingCall, first: Option<&'a [u8]>) -> Pending<'a, Halves> {
@@ -93,130 +87,6 @@ impl Client {
         *call.owner.renewal.lock() = connection.was_login_refused_before(started_at).then(|| Box::new(renew) as _);
         Ok(connection)
     }
-
-    /// Makes the attempts of a unary call. `owner` is `None` for a new one.
-    async fn send_unary(
-        &self,
-        call: &UnaryCall,
-        request: AnyRequest<'_>,
-        mut attempts: FailedAttempts,
-        mut owner: Option<CallOwner>,
-    ) -> Result<Response, RpcError> {
-        let managed = &self.shared.managed;
-        let mut current = managed.current().filter(|_| owner.is_none());
-        // If the call does not have to wait, its start time is used as the current time, which saves reading the clock.
-        let mut now = (current.is_some() && attempts.is_empty()).then(|| call.started_at());
-        loop {
-            let connection = match current.take() {
-                Some(connection) => connection,
-                None => {
-                    call.timeline.enter(Phase::Connection);
-                    let next = Box::pin(managed.get_for(&mut owner, call.started_at(), call.deadline)).await;
-                    next.map_err(|error| call.timeline.explain(attempts.final_error(error), None))?
-                }
-            };
-            let result = match send(&connection, call, request, now.take()).await {
-                Ok(mut sent) if call.idempotent => {
-                    match sent.unless_late(connection.health(), call.method_id, None).await {
-                        Some(result) => result,
-                        None => match self.race(call, request, &connection, sent, attempts).await {
-                            Race::NotNeeded(result) => result,
-                            Race::Ended(result) => return result,
-                        },
-                    }
-                }
-                Ok(sent) => sent.await,
-                Err(error) => Err(error),
-            };
-            let error = match &result {
-                Ok(response) if response.is_ok() => return result,
-                Ok(response) => response.error(),
-                Err(error) => Some(error.clone()),
-            };
-            let Some(error) = error else { return result };
-            if needs_login(&error) && connection.was_login_refused_before(call.started_at()) {
-                connection.drain();
-                owner = None;
-                call.timeline.end_attempt();
-                continue;
-            }
-            // A callback must not wait for memory, which the calls that wait for it may hold.
-            if connection.can_wait_after(&error) && !connection.is_callback() {
-                owner.get_or_insert_with(|| managed.owner_on(&connection));
-                call.wait_for_memory();
-                call.timeline.end_attempt();
-                continue;
-            }
-            if ends_connection(&error) {
-                // The connection's tasks may not have noticed yet that the connection can't be used for new calls.
-                connection.drain();
-            }
-            attempts.count_loss(&error);
-            let has_other_path = !connection.is_open() || is_lost_worker(&error);
-            if !has_other_path || !attempts.permit(Verdict::of(&error, call.idempotent)) {
-                let result = with_refusals_as_errors(result).map_err(|error| attempts.final_error(error));
-                let result = result.map_err(|error| call.timeline.explain(error, Some(connection.remote_addr())));
-                return attempts.final_response(result?);
-            }
-            // A connection without a user decides nothing about a call that it has not run.
-            if error.executed() != Executed::No || !connection.is_login_refused() {
-                owner.get_or_insert_with(|| managed.owner_on(&connection));
-            }
-            attempts.record(error.executed());
-            call.timeline.end_attempt();
-        }
-    }
-
-    /// Waits for the response of an overdue server to an idempotent call. If a new connection replaces the silent one,
-    /// the call also starts there.
-    fn race<'a>(
-        &'a self,
-        call: &'a UnaryCall,
-        request: AnyRequest<'a>,
-        connection: &'a Connection,
-        mut first: ResponseFuture<'a>,
-        mut attempts: FailedAttempts,
-    ) -> BoxFuture<'a, Race> {
-        Box::pin(async move {
-            tokio::select! {
-                biased;
-                result = &mut first => return Race::NotNeeded(result),
-                () = self.replacement_of(connection) => {}
-            }
-            if !attempts.permit(Verdict::Retry) {
-                return Race::NotNeeded(first.await);
-            }
-            attempts.record(Executed::Maybe);
-            call.timeline.end_attempt();
-            let first = async { attempts.final_response(with_refusals_as_errors(first.await)?) };
-            let owner = self.shared.managed.owner_on(connection);
-            let result = first_response(first, self.send_unary(call, request, attempts, Some(owner))).await;
-            Race::Ended(result.map_err(|error| call.timeline.explain(error, Some(connection.remote_addr()))))
-        })
-    }
-
-    /// Waits until `connection` is overdue, and another one is ready.
-    async fn replacement_of(&self, connection: &Connection) {
-        let health = connection.health();
-        health.closed().await;
-        loop {
-            health.overdue().await;
-            if self.wait_for_connection(|_| {}).await.is_none() {
-                return std::future::pending().await;
-            }
-            if health.is_overdue() {
-                return;
-            }
-        }
-    }
-}
-
-/// The outcome of [`Client::race`].
-enum Race {
-    /// The first attempt has ended with this result, and there was no second one.
-    NotNeeded(Result<Response, RpcError>),
-    /// The call has this result.
-    Ended(Result<Response, RpcError>),
 }
 
 /// Starts one attempt of a streaming call on `connection`.
@@ -242,54 +112,14 @@ async fn start_on(
     connection.start_streaming(permit, call, first).await
 }
 
-/// Sends one attempt of a call over `connection`.
-async fn send<'a>(
-    connection: &'a Arc<Connection>,
-    call: &'a UnaryCall,
-    request: AnyRequest<'_>,
-    now: Option<Instant>,
-) -> Result<ResponseFuture<'a>, RpcError> {
-    let mut admitted = None;
-    let (permit, now) = if connection.has_slots_for(call.method_id) {
-        call.timeline.enter(Phase::Permit);
-        let measured = &mut *request;
-        // The future is boxed, so that other calls stay small.
-        let permit = Box::pin(connection.admit(Waiter::unary(call), &mut move || measured.size())).await?;
-        (admitted.insert(permit).take_for_call(connection).ok_or_else(|| connection.rejection_error())?, None)
-    } else if let Some(permit) = connection.try_acquire() {
-        (permit, now)
-    } else {
-        // A `Queue` would let the methods take turns. Programs rely on the order of their calls.
-        call.timeline.enter(Phase::Permit);
-        (connection.acquire(call.deadline).await?, None)
-    };
-    let now = now.unwrap_or_else(|| call.timeline.enter(Phase::Response));
-    let mut sent = connection.send(permit, call, request, now, None).await;
-    if let (Some(admitted), Ok(sent)) = (admitted, &mut sent) {
-        admitted.keep_for(sent);
-    }
-    sent
-}
-
 /// Returns whether the connection of a call that has failed with `error` takes no more calls.
-fn ends_connection(error: &RpcError) -> bool {
+pub(super) fn ends_connection(error: &RpcError) -> bool {
     matches!(error.kind(), ErrorKind::Connection | ErrorKind::Draining)
         && !error.is_by_interceptor()
         && !error.is_behind_director()
 }
 
 /// Returns whether a director has lost the call's worker. It may have another one for a call on the same connection.
-fn is_lost_worker(error: &RpcError) -> bool {
+pub(super) fn is_lost_worker(error: &RpcError) -> bool {
     error.kind() == ErrorKind::Connection && error.is_behind_director()
-}
-
-/// Converts the responses to which the client adds details of its own into errors.
-fn with_refusals_as_errors(result: Result<Response, RpcError>) -> Result<Response, RpcError> {
-    use proto::Status::{DeadlineExceeded, Draining, Expired};
-    match result? {
-        Response { status, message, .. } if matches!(status.plain(), Draining | Expired | DeadlineExceeded) => {
-            Err(RpcError::from_status(status, message.into_bytes()))
-        }
-        response => Ok(response),
-    }
 }

@@ -9,6 +9,8 @@ mod duplex;
 mod offer;
 mod raw_streaming;
 mod reconnect;
+mod repetitions;
+mod unary;
 
 use std::{
     fmt,
