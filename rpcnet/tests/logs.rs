@@ -157,3 +157,10 @@ async fn killed_client_with_calls_does_not_delay_shutdown() {
     assert!(matches!(outcome, rpcnet::ShutdownOutcome::CutOff { calls: 1, connections: 1, .. }), "{outcome:?}");
     assert!(warnings.contain("client lost during the shutdown: its port is unreachable"));
 }
+
+#[tokio::test]
+async fn cap_below_the_timeout_of_a_method_is_logged_at_the_start() {
+    let warnings = Warnings::of_all_tests();
+    let _served = serve(development().with_max_unary_timeout(Duration::from_secs(6))).await;
+    assert!(warnings.contain("`Probe.time_left_by_trait` has a timeout of 7s, but `with_max_unary_timeout`"));
+}

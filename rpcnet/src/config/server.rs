@@ -378,12 +378,13 @@ impl ServerConfigBuilder {
         /// A client that opens a stream and sends nothing is always disconnected after this time, or 30 s.
         pub fn with_stall_timeout(timeout: Duration) => limits.stall_timeout = Some(timeout);
 
-        /// Sets the maximum duration of a unary call (default: 1 hour).
+        /// Sets the maximum duration of a unary call (default: 1 hour, or the method's `timeout` if that is longer).
         ///
         /// Must be between 1 ms and 30 days. The server ends a call after this time, even if the call has a later
-        /// deadline or none. Streaming calls are not limited.
+        /// deadline or none. It warns at its start of each method with a longer `timeout`. Streaming calls are not
+        /// limited.
         #[doc(alias = "timeout")]
-        pub fn with_max_unary_timeout(timeout: Duration) => limits.timeout_max = timeout;
+        pub fn with_max_unary_timeout(timeout: Duration) => limits.timeout_max = Some(timeout);
 
         /// Sets the interval of keep-alive packets on an idle connection.
         ///

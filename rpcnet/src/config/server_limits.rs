@@ -12,7 +12,7 @@ impl ServerLimits {
         in_range("with_max_connections", self.max_connections, COUNT)?;
         in_range("with_max_concurrent_handshakes", self.handshakes_in_flight_max, COUNT)?;
         in_range("with_stall_timeout", self.stall_timeout(), TIMEOUT)?;
-        in_range("with_max_unary_timeout", self.timeout_max, CALL_TIMEOUT)?;
+        super::limits::optional_in_range("with_max_unary_timeout", self.timeout_max, CALL_TIMEOUT)?;
         // New requests may use half of the limit. That half must be large enough for a request of the maximum size.
         let least = 2 * self.message_bytes_max;
         if let Some(budget) = self.memory_budget {
@@ -35,7 +35,7 @@ mod tests {
 
     #[test]
     fn the_longest_call_timeout_is_a_valid_max_unary_timeout() {
-        let limits = ServerLimits { timeout_max: *CALL_TIMEOUT.end(), ..ServerLimits::default() };
+        let limits = ServerLimits { timeout_max: Some(*CALL_TIMEOUT.end()), ..ServerLimits::default() };
         assert!(limits.check().is_ok());
     }
 

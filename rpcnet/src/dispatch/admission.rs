@@ -59,6 +59,8 @@ impl Arrival {
 pub(crate) struct AdmittedCall<'a> {
     pub(crate) route: &'a Arc<MethodRoute>,
     pub(crate) deadline: Option<Instant>,
+    /// Whether the deadline is that of the server's limit, instead of the caller's.
+    pub(super) is_capped: bool,
     pub(crate) metadata: Metadata,
     pub(super) priority: Option<i16>,
     pub(super) encoding: Encoding,
@@ -92,6 +94,7 @@ impl Gate {
         if (route.kind == MethodKind::Unary) == arrival.is_streaming() {
             return Err(self.refuse_kind(route));
         }
+        let mut is_capped = false;
         if let Some(share) = self.share() {
             if arrival.bytes() > self.request_bytes_max {
                 return Err(self.refuse(Some(route), Status::RequestTooLarge));
@@ -108,8 +111,11 @@ impl Gate {
                 return Err(no_memory(share));
             }
             if !arrival.is_streaming() {
-                let longest = share.limits().timeout_max;
-                time_left = Some(time_left.map_or(longest, |left| left.min(longest)));
+                let longest = share.limits().timeout_max(route.timeout);
+                is_capped = time_left.is_none_or(|left| left > longest);
+                if is_capped {
+                    time_left = Some(longest);
+                }
             }
         }
         let login = match &self.login {
@@ -120,6 +126,7 @@ impl Gate {
         Ok(AdmittedCall {
             route,
             deadline,
+            is_capped,
             metadata,
             priority,
             encoding: fields.encoding,

@@ -47,6 +47,8 @@ pub(crate) struct ReplyFuture {
     /// The connection that the panics of the handler count against.
     share: Option<Arc<Share>>,
     queued_at: Instant,
+    /// Whether the deadline is that of the server's limit, instead of the caller's.
+    is_capped: bool,
     /// When the handler was first polled. If a call ends earlier, its status tells the caller that the handler never
     /// ran.
     started_at: Option<Instant>,
@@ -93,6 +95,7 @@ impl ReplyFuture {
             route,
             share,
             queued_at,
+            is_capped: false,
             started_at: None,
             timer: None,
             place: None,
@@ -102,6 +105,11 @@ impl ReplyFuture {
             memory: ResponseMemory::default(),
             watched,
         }
+    }
+
+    pub(super) fn with_cap(mut self, is_capped: bool) -> Self {
+        self.is_capped = is_capped;
+        self
     }
 
     /// Records that the handler was polled as soon as its call arrived.
@@ -345,7 +353,7 @@ impl ReplyFuture {
         if self.stream.as_ref().is_some_and(|stream| stream.is_superseded()) {
             return Reply::status(Status::Stopped, SUPERSEDED);
         }
-        let queued = || time_spent::report_queued(self.queued_at.elapsed());
+        let queued = || self.name_cap(time_spent::report_queued(self.queued_at.elapsed()));
         Reply::status(status, if status == Status::Expired { queued() } else { String::new() })
     }
 
@@ -353,7 +361,13 @@ impl ReplyFuture {
     fn stop_at_deadline(&mut self) -> Reply {
         let Some(started_at) = self.started_at else { return self.refuse(Status::Expired) };
         let queued = started_at - self.queued_at;
-        Reply::status(Status::DeadlineExceeded, time_spent::report(queued, started_at, || self.drop_handler()))
+        let report = time_spent::report(queued, started_at, || self.drop_handler());
+        Reply::status(Status::DeadlineExceeded, self.name_cap(report))
+    }
+
+    /// Adds the setting that has ended the call to the report on its time, unless the caller's deadline has.
+    fn name_cap(&self, report: String) -> String {
+        if self.is_capped { format!("{report}; the server's `with_max_unary_timeout` permits no more") } else { report }
     }
 
     /// Drops the handler. A panic of its destructors does not change the response to the call.

@@ -22,7 +22,7 @@ use crate::{
     ErrorKind, Executed, Method, MethodKind, RpcError, Service, ServiceDescriptor, Streaming,
     call::MethodMap,
     interceptors::Interceptor,
-    limits::ResponseSize,
+    limits::{ResponseSize, ServerLimits},
     login::PERMIT_REFLECTION,
     proto::{Outlooks, POOLED_METHODS_MAX, POOLS_MAX},
     reflection::internal::Schema,
@@ -54,6 +54,8 @@ pub(crate) struct MethodRoute {
     /// Whether a call can take over the slot of an earlier one, whose handler must stop for that.
     pub(super) has_tickets: bool,
     pub(crate) kind: MethodKind,
+    /// The timeout in the trait, or zero.
+    pub(super) timeout: Duration,
     /// The callers that may call the method. Empty if everyone may.
     pub(crate) allowed_peers: &'static [&'static str],
     /// Empty if the method needs a user, on a server that requires a login.
@@ -99,6 +101,7 @@ impl MethodRoute {
             cancellable: method.is_cancellable(),
             has_tickets: method.resume_argument().is_some() && method.is_cancellable(),
             kind: method.kind(),
+            timeout: method.default_timeout().unwrap_or_default(),
             allowed_peers: method.allowed_peers(),
             raw,
             workers: None,
@@ -236,6 +239,20 @@ impl Router {
             route.exemption.get_or_init(|| exemption);
         }
         Ok(())
+    }
+
+    /// Warns of each unary method whose timeout is longer than `limits` permit.
+    pub(crate) fn warn_of_shortened_timeouts(&self, limits: &ServerLimits) {
+        for route in self.routes().filter(|route| route.kind == MethodKind::Unary) {
+            let MethodRoute { name, timeout, .. } = **route;
+            let cap = limits.timeout_max(timeout);
+            if cap < timeout {
+                tracing::warn!(
+                    "`{name}` has a timeout of {timeout:?}, but `with_max_unary_timeout` ends its calls after {cap:?}: \
+                     raise or remove that setting"
+                );
+            }
+        }
     }
 
     pub(crate) fn pools(&self) -> &[Arc<Pool>] {

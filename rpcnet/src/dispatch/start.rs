@@ -54,6 +54,7 @@ impl<'a> Starter<'a> {
             return Begun::Running(self.queue_unary(admitted, copy_if_small(message).into()));
         }
         let call = EncodedCall::new(route.id, message, admitted.encoding);
+        let is_capped = admitted.is_capped;
         self.open_context(admitted);
         if self.dispatchers.is_empty() {
             self.dispatchers.resize_with(gate.router.services(), || None);
@@ -80,7 +81,7 @@ impl<'a> Starter<'a> {
             FirstPoll::Pending(handler) => {
                 let share = gate.share().cloned();
                 let call = ReplyFuture::new(handler, self.context.share(), Arc::clone(route), share, started_at);
-                Begun::Running(call.after_first_poll())
+                Begun::Running(call.with_cap(is_capped).after_first_poll())
             }
             FirstPoll::Panicked(text) => {
                 let reply = route.panicked(gate.share().map(Arc::as_ref), &text);
@@ -103,11 +104,11 @@ impl<'a> Starter<'a> {
         let login = admitted.login.take();
         // A caller without a user must not take a place in the queue for slots.
         let is_checking = login.as_ref().is_some_and(|login| login.is_checking());
-        let priority = admitted.priority;
+        let AdmittedCall { priority, is_capped, .. } = admitted;
         self.open_context(admitted);
         let handler = gate.router.dispatcher(route.service).into_future(call);
         let call = ReplyFuture::new(handler, self.context.share(), route, gate.share().cloned(), self.clock);
-        gate.add_slot(call.with_login(login), priority, is_checking)
+        gate.add_slot(call.with_cap(is_capped).with_login(login), priority, is_checking)
     }
 
     /// Counts a call whose request has arrived, and creates its context.

@@ -59,7 +59,7 @@ impl LocalServer {
 
     /// Returns the maximum duration of a unary call.
     pub fn timeout_max(&self) -> Duration {
-        self.0.config.settings().limits.timeout_max
+        self.0.config.settings().limits.timeout_max(Duration::ZERO)
     }
 
     /// Returns the age at which the client of a new connection should replace it.

@@ -27,8 +27,8 @@ pub(crate) struct ServerLimits {
     pub(crate) memory_budget: Option<usize>,
     /// `None` selects the default, with which clients may stall while no other call needs memory.
     pub(crate) stall_timeout: Option<Duration>,
-    /// The maximum duration of a unary call.
-    pub(crate) timeout_max: Duration,
+    /// The maximum duration of a unary call. `None` selects the default, which depends on the method.
+    pub(crate) timeout_max: Option<Duration>,
 }
 
 impl ServerLimits {
@@ -75,6 +75,12 @@ impl ServerLimits {
         self.max_calls == CALLS
     }
 
+    /// Returns the maximum duration of a unary call whose method has the timeout `declared`.
+    #[inline]
+    pub(crate) fn timeout_max(&self, declared: Duration) -> Duration {
+        self.timeout_max.unwrap_or(declared.max(UNARY_TIMEOUT_MAX))
+    }
+
     pub(crate) fn stall_timeout(&self) -> Duration {
         self.stall_timeout.unwrap_or(STALL_TIMEOUT)
     }
@@ -109,7 +115,7 @@ impl Default for ServerLimits {
             buffer_bytes_max: None,
             memory_budget: None,
             stall_timeout: None,
-            timeout_max: Duration::from_secs(3600),
+            timeout_max: None,
         }
     }
 }
@@ -122,6 +128,8 @@ const BUFFER_BYTES: usize = 128 * 1024 * 1024;
 const MESSAGES: usize = 16;
 
 const CALLS: usize = 65_536;
+
+const UNARY_TIMEOUT_MAX: Duration = Duration::from_hours(1);
 
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 

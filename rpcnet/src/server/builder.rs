@@ -90,6 +90,7 @@ impl ServerBuilder {
         }
         let Self { config, router, node, started, .. } = self;
         super::memory_check::warn_if_memory_is_short(config.settings());
+        router.warn_of_shortened_timeouts(&config.settings().limits);
         let local_addr = config.settings().bind_addr;
         let mut host = Host::new(&config, router, registry, node);
         host.login_policy = self.login.is_required().then(|| Arc::new(self.login));

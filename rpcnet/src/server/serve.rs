@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use super::Server;
-use crate::{RpcError, ServerConfig, Service};
+use crate::{Method, RpcError, ServerConfig, Service};
 
 /// Serves one service until the server stops, or until another process has taken over its port and the calls in flight
 /// have ended.
 pub async fn serve<S: Service>(service: S, config: ServerConfig) -> Result<(), RpcError> {
-    let timeout_max = config.settings().limits.timeout_max;
+    let longest = S::DESCRIPTOR.methods().iter().filter_map(Method::default_timeout).max();
+    let timeout_max = config.settings().limits.timeout_max(longest.unwrap_or_default());
     let server = Server::builder(config).service(service).start().await?;
     tracing::info!(addr = %server.local_addr(), service = S::DESCRIPTOR.name(), "serving");
     tokio::select! {

@@ -18,8 +18,11 @@ fn server_limits_the_duration_of_unary_calls() {
         let (_server, mut observer, client) = serve(development().with_max_unary_timeout(SOON)).await;
         let error = client.with_timeout(Duration::from_secs(3600)).wait().await.expect_err("it never ends");
         assert_eq!(error.rpc_error().map(RpcError::kind), Some(ErrorKind::DeadlineExceeded));
+        assert!(error.to_string().contains("`with_max_unary_timeout`"), "{error}");
         observer.expect(Event::Started).await;
         observer.expect(Event::Dropped).await;
+        let own = client.with_timeout(SOON / 2).wait().await.expect_err("it never ends");
+        assert!(!own.to_string().contains("with_max_unary_timeout"), "{own}");
     });
 }
 

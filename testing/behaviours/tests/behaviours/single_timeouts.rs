@@ -20,6 +20,9 @@ trait Loading {
     async fn download(&self, minutes: u32) -> Result<impl Stream<Item = Result<u8, String>>, String>;
     async fn upload(&self, minutes: u32, parts: Streaming<u8>) -> Result<(), String>;
     async fn minutes_left(&self) -> Result<u64, String>;
+    /// Returns the minutes that it may take.
+    #[rpc(timeout = "24h")]
+    async fn train(&self) -> Result<u64, String>;
 }
 
 struct Model;
@@ -38,6 +41,10 @@ impl Loading for Model {
     async fn minutes_left(&self) -> Result<u64, String> {
         let left = Context::current().and_then(|call| call.time_left()).ok_or("no deadline")?;
         Ok(left.as_secs().div_ceil(MINUTE.as_secs()))
+    }
+
+    async fn train(&self) -> Result<u64, String> {
+        self.minutes_left().await
     }
 }
 
@@ -74,5 +81,27 @@ async fn http_call_has_the_timeout_of_its_gateway_or_its_director() {
         let mut response = String::new();
         socket.read_to_string(&mut response).await.expect("a response");
         assert_eq!(response.lines().last(), Some(minutes), "{response}");
+    }
+}
+
+#[tokio::test]
+async fn timeout_in_the_trait_holds_unless_the_server_has_set_a_cap() {
+    let connect = async |server: &Server| {
+        let config = ClientConfig::development().build().expect("valid settings");
+        rpcnet::Client::connect(server.local_addr(), config).await.expect("a connection")
+    };
+    let default = rpcnet::ServerConfig::development;
+    for (config, minutes, other_minutes) in
+        [(default(), 1440, 60), (default().with_max_unary_timeout(90 * MINUTE), 90, 90)]
+    {
+        let worker = serve(config, LoadingServer::new(Model)).await;
+        let director = serve(default(), LoadingServer::forward(connect(&worker).await)).await;
+        let direct = LoadingClient::new(connect(&worker).await);
+        assert_eq!(direct.train().await.expect("a response"), minutes);
+        assert_eq!(LoadingClient::new(worker.channel()).train().await.expect("a response"), minutes);
+        assert_eq!(LoadingClient::new(connect(&director).await).train().await.expect("a response"), minutes);
+        // A caller cannot raise the cap.
+        assert_eq!(direct.with_timeout(3000 * MINUTE).minutes_left().await.expect("a response"), other_minutes);
+        assert_eq!(direct.with_timeout(3000 * MINUTE).train().await.expect("a response"), minutes);
     }
 }
