@@ -53,6 +53,7 @@ chapters! {
     web: "web.md",
     authentication: "authentication.md",
     both_directions: "both-directions.md",
+    daemons_and_plugins: "daemons-and-plugins.md",
     streaming: "streaming.md",
     models: "models.md",
     batching: "batching.md",

@@ -52,6 +52,8 @@
 //! reach the port can read it, including web pages in the browsers of your network: restrict access with a firewall or
 //! a proxy.
 
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
 mod admin;
 mod dashboard;
 #[cfg(feature = "metrics-0-24")]

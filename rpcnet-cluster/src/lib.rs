@@ -42,6 +42,8 @@
 //! | [`balance`] | load balancing, circuit breakers and retry budgets, without IO |
 //! | `environment`, `test_cluster` | names, time and random numbers of the system or a simulation; clusters in unit tests |
 
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
 pub mod balance;
 mod bulk;
 mod change_log;

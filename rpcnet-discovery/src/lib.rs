@@ -14,6 +14,8 @@
 //! the number of failed requests when it ends. If the platform is unreachable from the start, the source reports that
 //! there are no workers, so that calls fail instead of waiting. A source has at most 10,000 workers.
 
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
 #[cfg(feature = "etcd")]
 mod etcd;
 #[cfg(feature = "kubernetes-any-version")]

@@ -39,6 +39,8 @@
 //! `rpcnet import` writes the traits and types for existing `.proto` files, with the names that tonic gives them.
 //! The types implement [`Message`], which encodes and decodes them as Protobuf.
 
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
 mod activity;
 mod batch;
 #[cfg(feature = "tonic")]

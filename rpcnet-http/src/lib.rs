@@ -99,6 +99,8 @@
 //! [`GatewayBuilder::with_allowed_origin`] allows the origin. On loopback, it also refuses requests for host names
 //! other than `localhost` and the names set by [`GatewayBuilder::with_allowed_host`].
 
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 #[path = "fuzzing.rs"]

@@ -57,10 +57,12 @@
 //!   [`Batcher`].
 //! - **Operations:** [`health`] and [`ServerMonitor`]. The modules `metrics` and `reflection` require the features with
 //!   the same names.
+//! - **Daemons and plugins:** [`ServerConfigBuilder`] has Unix sockets, and the feature `plugin` adds `Target::plugin`.
 //! - **Browser clients:** on `wasm32-unknown-unknown`, the crate has only the client, on the browser's WebSocket.
 //! - **Other crates:** `rpcnet-cluster` balances calls among servers, `rpcnet-http` and `rpcnet-grpc` serve other
 //!   clients, and `rpcnet-admin` provides a dashboard.
 
+#![cfg_attr(docsrs, feature(doc_cfg), doc(auto_cfg(hide(browser))))]
 #![cfg_attr(
     browser,
     allow(
@@ -118,6 +120,8 @@ mod login;
 pub mod metrics;
 #[cfg(not(browser))]
 pub mod monitoring;
+#[cfg(all(feature = "plugin", not(browser)))]
+mod plugin;
 pub mod prelude;
 mod proto;
 #[cfg(feature = "reflection")]
@@ -140,44 +144,26 @@ mod target;
 mod tensor;
 mod timing;
 
+pub use call::{CallError, CallResult, Context, HandlerError, Metadata, PeerIdentity, Streaming, User};
 #[cfg(not(browser))]
-pub use batcher::{BatchError, Batcher};
-pub use call::error_traits::ClassifiedError;
-pub use call::{
-    CallError, CallResult, CapturedMetadata, Context, Credentials, FallibleRequests, HandlerError, Metadata, Method,
-    MethodKind, MethodResult, PeerIdentity, Requests, ScopedFuture, ServiceDescriptor, Streaming, User,
-    fallible_requests,
-};
-#[cfg(not(browser))]
-pub use certificates::{Identity, Pem};
-#[cfg(not(browser))]
-pub use channel::blocking::BlockingRequests;
-pub use channel::blocking::{BlockingCallResult, BlockingResponses};
-pub use channel::plain::{PlainBlockingResponses, PlainResponseStream};
-pub use channel::{
-    AnyChannel, Channel, InterceptedAttempts, InterceptedChannel, RawResponseStream, RemoteCaller, ResponseStream,
-    StreamingCallResult,
-};
-#[cfg(feature = "json")]
-pub use channel::{JsonClient, JsonStream};
-pub use client::{Client, ConnectionState, ConnectionWatch};
+pub use certificates::Identity;
+pub use channel::{AnyChannel, Channel, ResponseStream};
+pub use client::Client;
 pub use codec::Wire;
 // These traits are not in a hidden module, so that rustc prints only their names instead of full paths.
 #[doc(hidden)]
 pub use codec::advice::{
     ApplicationError, CallMetadata, ChannelEnd, ContextArgument, ForeignType, HandlerState, RemoteObject, Wrapper,
 };
-#[cfg(not(browser))]
-pub use config::{CipherSuite, CongestionController, IpAndPort, ServerConfig, ServerConfigBuilder};
 pub use config::{ClientConfig, ClientConfigBuilder};
+#[cfg(not(browser))]
+pub use config::{ServerConfig, ServerConfigBuilder};
 #[cfg(not(browser))]
 #[doc(hidden)]
 pub use deprecated::*;
-pub use error::{ConfigError, ErrorKind, Executed, InvalidArgument, RpcError};
-pub use forward::RoutedCall;
+pub use error::{ConfigError, ErrorKind, Executed, RpcError};
 #[cfg(not(browser))]
 pub use in_process::InProcess;
-pub use proto::ErrorClass;
 /// Generates a service from a trait at compile time: a typed client, a handler trait and a dispatch table.
 ///
 /// For a trait `Greeting`, it generates these items:
@@ -305,15 +291,83 @@ pub use proto::ErrorClass;
 /// ```
 pub use rpcnet_macros::service;
 #[cfg(not(browser))]
-pub use server::{
-    ConnectionLoad, NotReady, Peer, Server, ServerBuilder, ServerChannel, ServerLoad, ServerMonitor, ShutdownOutcome,
-};
-#[cfg(websocket)]
-pub use server::{UpgradeHook, UpgradeRequest, WebSocketService};
-pub use service::{EncodedCall, InterceptedService, Reply, Service};
-pub use slots::Slot;
-pub use target::{Carrier, Target};
-pub use tensor::{ShapeError, Tensor, TensorElement};
+pub use server::{Server, ServerBuilder, ShutdownOutcome};
+pub use service::Service;
+pub use target::Target;
+
+// The items of these modules also have a path at the root, which programs and generated code use.
+#[doc(hidden)]
+pub use self::{blocking::*, channels::*, errors::*, models::*, services::*, streaming::*, transport::*};
+#[cfg(not(browser))]
+#[doc(hidden)]
+pub use monitoring::{ConnectionLoad, NotReady, ServerLoad, ServerMonitor};
+
+/// The arguments and results of [blocking clients](macro@service#blocking-clients).
+pub mod blocking {
+    #[cfg(not(browser))]
+    pub use crate::channel::blocking::BlockingRequests;
+    pub use crate::channel::{
+        blocking::{BlockingCallResult, BlockingResponses},
+        plain::PlainBlockingResponses,
+    };
+}
+
+/// The state of a [`Client`], and the other kinds of [`Channel`].
+pub mod channels {
+    #[cfg(feature = "json")]
+    pub use crate::channel::{JsonClient, JsonStream};
+    #[cfg(not(browser))]
+    pub use crate::server::{Peer, ServerChannel};
+    pub use crate::{
+        call::CapturedMetadata,
+        channel::{InterceptedAttempts, InterceptedChannel, RemoteCaller},
+        client::{ConnectionState, ConnectionWatch},
+        forward::RoutedCall,
+    };
+}
+
+/// The classes of a handler's errors, which retries, gateways and metrics use.
+pub mod errors {
+    pub use crate::{call::error_traits::ClassifiedError, error::InvalidArgument, proto::ErrorClass};
+}
+
+/// Batches, slots and tensors, for handlers that run models.
+pub mod models {
+    #[cfg(not(browser))]
+    pub use crate::batcher::{BatchError, Batcher};
+    pub use crate::{
+        slots::Slot,
+        tensor::{ShapeError, Tensor, TensorElement},
+    };
+}
+
+/// The descriptions of services, and the types with which a server runs their calls.
+pub mod services {
+    pub use crate::{
+        call::{Credentials, Method, MethodKind, MethodResult, ScopedFuture, ServiceDescriptor},
+        service::{EncodedCall, InterceptedService, Reply},
+    };
+}
+
+/// The arguments and results of streaming calls, beside [`Streaming`] and [`ResponseStream`].
+pub mod streaming {
+    pub use crate::{
+        call::{FallibleRequests, Requests, fallible_requests},
+        channel::{RawResponseStream, StreamingCallResult, plain::PlainResponseStream},
+    };
+}
+
+/// The kinds of connections, the values of their settings, and WebSocket inside an HTTP server.
+pub mod transport {
+    #[cfg(websocket)]
+    pub use crate::server::{UpgradeHook, UpgradeRequest, WebSocketService};
+    pub use crate::target::Carrier;
+    #[cfg(not(browser))]
+    pub use crate::{
+        certificates::Pem,
+        config::{CipherSuite, CongestionController, IpAndPort},
+    };
+}
 
 /// Functions that create and combine streams, such as `stream::iter` and `stream::unfold`. Re-exported from `futures`.
 pub use futures::stream;

@@ -8,5 +8,5 @@ pub use crate::{
     client::{OutgoingConnection, outgoing_connections},
     dispatch::ErrorCount,
     limits::Wait,
-    server::MethodActivity,
+    server::{ConnectionLoad, MethodActivity, NotReady, ServerLoad, ServerMonitor},
 };

@@ -69,6 +69,7 @@ def serving(command: Command, ready: str) -> Iterator[str]:
 def check_examples() -> None:
     run(windows("greeting"), "Hello")
     run(windows("cluster"))
+    run(windows("local"), "HELLO!")
     for server, client in ((windows, linux), (linux, windows)):
         with serving(server("greeting", "serve"), "serving on"):
             run(client("greeting", "call"), "Hello")

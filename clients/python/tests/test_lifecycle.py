@@ -139,3 +139,11 @@ def test_pacing_fills_the_link_and_keeps_its_queue_short(bytes_per_second, round
         number, now = answers.popleft()
         pacing.on_answer(number, now, round_trip)
     assert pacing.sent > 0.75 * 60 * bytes_per_second
+
+
+@pytest.mark.parametrize(("announced", "server", "timeout"), [(0, 0, float("inf")), (0, 30, 30), (5, 0, 5)])
+def test_silence_ends_a_unix_socket_only_if_an_end_has_a_timeout(announced, server, timeout):
+    liveness = Liveness(0)
+    liveness.is_local = True
+    liveness.negotiate(announced, server)
+    assert liveness.expires_at() == timeout

@@ -21,7 +21,9 @@ use bytes::Bytes;
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 
-use super::{ClientMemory, ConnectionData, HttpRequest, Metadata, PeerIdentity, User, cause::Cause, debug_fields};
+use super::{
+    ClientMemory, ConnectionData, Extensions, HttpRequest, Metadata, PeerIdentity, User, cause::Cause, debug_fields,
+};
 use crate::{
     RpcError,
     lifecycle::Lifecycle,
@@ -60,8 +62,14 @@ use crate::{
 #[derive(Clone)]
 pub struct Context {
     inner: Arc<Inner>,
-    /// The metadata of the request, if an interceptor has changed it.
-    changed_metadata: Option<Arc<Metadata>>,
+    /// `None` unless an interceptor has changed the request.
+    changes: Option<Arc<Changes>>,
+}
+
+/// The request as interceptors pass it on.
+struct Changes {
+    metadata: Metadata,
+    extensions: Extensions,
 }
 
 struct Inner {
@@ -350,12 +358,22 @@ impl Context {
 
     /// Returns the metadata of the request, including changes made by [interceptors](crate::interceptors).
     pub fn metadata(&self) -> &Metadata {
-        self.changed_metadata.as_deref().unwrap_or(&self.inner.metadata)
+        self.changes.as_ref().map_or(&self.inner.metadata, |changes| &changes.metadata)
     }
 
-    /// Returns a context of the same call with different metadata.
-    pub(crate) fn with_metadata(&self, metadata: Metadata) -> Self {
-        Self { inner: Arc::clone(&self.inner), changed_metadata: Some(Arc::new(metadata)) }
+    /// Returns the value of the type `T` that an interceptor has [added](crate::interceptors::Call::insert_extension) to
+    /// this call.
+    pub fn extension<T: Any>(&self) -> Option<&T> {
+        self.extensions()?.get()
+    }
+
+    pub(crate) fn extensions(&self) -> Option<&Extensions> {
+        Some(&self.changes.as_ref()?.extensions)
+    }
+
+    /// Returns a context of the same call with different metadata and extensions.
+    pub(crate) fn with_changes(&self, metadata: Metadata, extensions: Extensions) -> Self {
+        Self { inner: Arc::clone(&self.inner), changes: Some(Arc::new(Changes { metadata, extensions })) }
     }
 
     /// Adds metadata to the response, which the caller reads from its [`CapturedMetadata`](crate::CapturedMetadata). If
@@ -425,7 +443,7 @@ impl Context {
             own_user: OnceLock::new(),
             cause: Mutex::new(None),
         };
-        Self { inner: Arc::new(inner), changed_metadata: None }
+        Self { inner: Arc::new(inner), changes: None }
     }
 
     /// Returns the time at which the server received the request.

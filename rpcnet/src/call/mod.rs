@@ -13,6 +13,7 @@ mod debug;
 mod decoded;
 mod error_name;
 pub(crate) mod error_traits;
+mod extensions;
 mod failed_attempts;
 mod handler_error;
 mod message_counts;
@@ -49,6 +50,7 @@ pub(crate) use debug::debug_fields;
 #[cfg(feature = "json")]
 pub(crate) use decoded::depth_max;
 pub(crate) use decoded::{ClientMemory, ReservedMemory, decode_counted};
+pub(crate) use extensions::Extensions;
 pub use failed_attempts::FailedAttempts;
 pub use handler_error::{ErrorMessage, HandlerError};
 pub(crate) use message_counts::{CountedMessages, MessageCounts};
@@ -62,6 +64,8 @@ pub(crate) use outgoing::{
     AttemptCount, Callee, TIMEOUT_MAX, deadline_exceeded, expired_in_interceptor, expired_unsent,
 };
 pub use peer_identity::PeerIdentity;
+#[cfg(tcp)]
+pub(crate) use peer_identity::PeerProcess;
 pub(crate) use peer_identity::{is_pattern, is_uri};
 pub(crate) use queue::{Closed, MessageQueue, Part, Recipient, Shortcut};
 pub use race::race;

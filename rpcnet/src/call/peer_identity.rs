@@ -1,12 +1,16 @@
 //! The identity of a caller, and the patterns that match it.
 
-use std::{fmt, sync::Arc};
+use std::{
+    fmt,
+    hash::{Hash, Hasher},
+    sync::Arc,
+};
 
 /// The verified names of a caller: the DNS names and URIs in its certificate.
 ///
 /// [`Context::peer_identity`](crate::Context::peer_identity) returns it if the server [verifies client
 /// certificates](crate::ServerConfigBuilder::with_client_ca_cert). The subject and IP addresses of a certificate are
-/// not part of the identity. Cloning is cheap.
+/// not among the names. Two identities are equal if their names are. Cloning is cheap.
 ///
 /// A caller on a Unix socket has one name, which contains its user id, such as `uid:1000`. Such names
 /// in certificates are ignored.
@@ -18,13 +22,70 @@ use std::{fmt, sync::Arc};
 /// assert!(peer.has_name("spiffe://prod/*"));
 /// assert!(!peer.has_name("spiffe://test/*"));
 /// ```
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct PeerIdentity(Arc<[String]>);
+#[derive(Clone)]
+pub struct PeerIdentity(Arc<[String]>, Option<Arc<Proof>>);
+
+/// The source of a caller's names.
+enum Proof {
+    Certificate(Box<[u8]>),
+    Process(PeerProcess),
+}
+
+/// The process that has connected a Unix socket.
+#[derive(Clone, Copy)]
+pub(crate) struct PeerProcess {
+    pub(crate) uid: u32,
+    pub(crate) gid: u32,
+    pub(crate) pid: Option<u32>,
+}
 
 impl PeerIdentity {
     /// Creates an identity, for example to [test a service in process](crate::InProcess::with_peer_identity).
     pub fn new<N: Into<String>>(names: impl IntoIterator<Item = N>) -> Self {
-        Self(names.into_iter().map(Into::into).collect())
+        Self(names.into_iter().map(Into::into).collect(), None)
+    }
+
+    pub(crate) fn with_certificate(self, certificate: &[u8]) -> Self {
+        Self(self.0, Some(Arc::new(Proof::Certificate(certificate.into()))))
+    }
+
+    #[cfg_attr(not(tcp), allow(dead_code, reason = "only Unix sockets know a process"))]
+    pub(crate) fn of_process(process: PeerProcess) -> Self {
+        Self([format!("uid:{}", process.uid)].into(), Some(Arc::new(Proof::Process(process))))
+    }
+
+    /// Returns the caller's verified certificate in DER, without those of its issuers. `None` if it has shown none.
+    ///
+    /// A crate such as `x509-parser` reads its subject and its extensions.
+    pub fn certificate(&self) -> Option<&[u8]> {
+        match self.1.as_deref()? {
+            Proof::Certificate(certificate) => Some(certificate),
+            Proof::Process(_) => None,
+        }
+    }
+
+    /// Returns the user id of a caller on a Unix socket.
+    pub fn uid(&self) -> Option<u32> {
+        Some(self.process()?.uid)
+    }
+
+    /// Returns the id of the primary group of a caller on a Unix socket.
+    pub fn gid(&self) -> Option<u32> {
+        Some(self.process()?.gid)
+    }
+
+    /// Returns the id of the process that has connected a Unix socket, unless the system or a container hides it.
+    ///
+    /// Use it for logs, and not to grant access: the process may have ended, and another one may have its id.
+    pub fn pid(&self) -> Option<u32> {
+        self.process()?.pid
+    }
+
+    fn process(&self) -> Option<&PeerProcess> {
+        match self.1.as_deref()? {
+            Proof::Process(process) => Some(process),
+            Proof::Certificate(_) => None,
+        }
     }
 
     /// Returns all names, in the order of the certificate.
@@ -62,6 +123,26 @@ pub(crate) fn is_pattern(pattern: &str) -> bool {
 /// Returns whether a name is a URI. DNS names contain no colon.
 pub(crate) fn is_uri(name: &str) -> bool {
     name.contains(':')
+}
+
+impl PartialEq for PeerIdentity {
+    fn eq(&self, other: &Self) -> bool {
+        self.0 == other.0
+    }
+}
+
+impl Eq for PeerIdentity {}
+
+impl Hash for PeerIdentity {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.0.hash(state);
+    }
+}
+
+impl fmt::Debug for PeerIdentity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("PeerIdentity").field(&self.0).finish()
+    }
 }
 
 /// Formats the names as a list, with control characters escaped.

@@ -47,12 +47,14 @@ pub(crate) struct Path {
     unanswered: Notify,
     /// Whether the streams share one byte stream, which a layer below makes reliable.
     pub(crate) is_byte_stream: bool,
+    /// Whether this end takes silence for a pause, because the system would report the peer's end.
+    pub(crate) outlasts_silence: bool,
 }
 
 #[cfg(qmux)]
 impl Path {
-    pub(crate) fn of_byte_stream() -> Self {
-        Self { is_byte_stream: true, ..Self::default() }
+    pub(crate) fn of_byte_stream(outlasts_silence: bool) -> Self {
+        Self { is_byte_stream: true, outlasts_silence, ..Self::default() }
     }
 
     /// Records the duration of a ping. Pings are rare, and one may have waited for a paused process or behind a large

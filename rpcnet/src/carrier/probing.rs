@@ -68,7 +68,7 @@ mod tests {
     #[test]
     fn silence_on_byte_streams_matches_the_shared_cases() {
         for case in cases("byte_stream_silences") {
-            let path = crate::carrier::Path::of_byte_stream();
+            let path = crate::carrier::Path::of_byte_stream(false);
             path.record_round_trip(milliseconds(&case["round_trip_ms"]));
             assert_eq!(DEFAULT.silent_after(path.probe_timeout()), milliseconds(&case["silent_after_ms"]), "{case}");
         }

@@ -334,9 +334,8 @@ impl ClientConfigBuilder {
         let while_down = self.while_down()?;
         // With a third of the default idle timeout, the connection survives the loss of two keep-alive packets. It is
         // also shorter than the usual UDP timeout of firewalls.
-        let follows_server = self.connection.timeout.is_none();
         let mut connection = self.connection.check(Some(KEEP_ALIVE_INTERVAL))?;
-        if follows_server {
+        if connection.has_default_idle_timeout {
             // The shorter timeout of the two ends applies.
             connection.idle_timeout = *limits::TIMEOUT.end();
         }

@@ -61,6 +61,8 @@ pub(crate) enum Timeout {
 #[derive(Debug, Clone)]
 pub(crate) struct ConnectionSettings {
     pub(crate) idle_timeout: Duration,
+    /// Whether the user has set no timeout. Connections within one machine then have none.
+    pub(crate) has_default_idle_timeout: bool,
     /// How long running calls stay with a silent peer before they also start elsewhere.
     pub(crate) tolerated_silence: Duration,
     pub(crate) keep_alive_interval: Option<Duration>,
@@ -93,6 +95,7 @@ impl Default for ConnectionSettings {
     fn default() -> Self {
         Self {
             idle_timeout: Duration::from_secs(30),
+            has_default_idle_timeout: true,
             tolerated_silence: Duration::ZERO,
             keep_alive_interval: None,
             has_default_keep_alive: true,
@@ -118,6 +121,7 @@ impl ConnectionDraft {
     /// one.
     pub(crate) fn check(self, keep_alive_default: Option<Duration>) -> Result<ConnectionSettings, ConfigError> {
         let Self { mut settings, keep_alive_interval, timeout, age_max } = self;
+        settings.has_default_idle_timeout = timeout.is_none();
         match timeout {
             Some(Timeout::Idle(timeout)) => {
                 in_range("with_idle_timeout", timeout, limits::TIMEOUT)?;
@@ -204,7 +208,8 @@ macro_rules! connection_setters {
     () => {
         setters! {
             /// Sets how long a peer may be silent, for example because it computes or is in a tunnel (default: 30 s for
-            /// servers, and the server's value for clients).
+            /// servers, and the server's value for clients). Unix sockets, plugins and local streams have no limit by
+            /// default, because the system reports their end.
             ///
             /// Must be between 1 ms and 24 h. A connection on which nothing has arrived for this time is closed. If
             /// both peers set it, the shorter value applies. Until then, new calls avoid a silent peer, and running

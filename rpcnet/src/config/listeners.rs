@@ -2,7 +2,10 @@
 
 #![cfg_attr(not(feature = "websocket"), allow(dead_code))]
 
-use std::{net::SocketAddr, path::PathBuf};
+use std::{net::SocketAddr, path::PathBuf, sync::Arc};
+
+use parking_lot::Mutex;
+use socket2::Socket;
 
 use super::ServerConfigBuilder;
 use crate::ConfigError;
@@ -15,12 +18,18 @@ pub(crate) struct Listeners {
     has_tcp_fallback: bool,
     is_tcp_only: bool,
     unix_socket: Option<PathBuf>,
+    pub(crate) unix_socket_mode: Option<u32>,
+    given_unix: Option<GivenListener>,
+    given_tcp: Option<GivenListener>,
     #[cfg(feature = "websocket")]
     pub(super) web_draft: super::web::WebDraft,
     /// The validated form of `web_draft`.
     #[cfg(feature = "websocket")]
     pub(crate) web: super::web::WebSettings,
 }
+
+/// A listener that the program has passed. The first server takes it, so that the socket closes when that one stops.
+pub(crate) type GivenListener = Arc<Mutex<Option<Socket>>>;
 
 /// A socket that listens for byte streams.
 pub(crate) enum ListenAddr {
@@ -36,16 +45,25 @@ impl Listeners {
     }
 
     pub(crate) fn has_quic(&self) -> bool {
-        self.has_tls() && !self.is_tcp_only
+        self.has_tls() && !self.is_tcp_only && self.given_tcp.is_none()
+    }
+
+    /// Returns the listener that replaces `addr`, if the program has passed one.
+    pub(crate) fn given(&self, addr: &ListenAddr) -> Option<&GivenListener> {
+        match addr {
+            ListenAddr::Tls => self.given_tcp.as_ref(),
+            ListenAddr::Unix(_) => self.given_unix.as_ref(),
+            ListenAddr::WebSocket(_) => None,
+        }
     }
 
     pub(crate) fn addrs(&self) -> impl Iterator<Item = ListenAddr> {
         let addrs = [
-            (self.has_tcp_fallback || self.is_tcp_only).then_some(ListenAddr::Tls),
+            (self.has_tcp_fallback || self.is_tcp_only || self.given_tcp.is_some()).then_some(ListenAddr::Tls),
             #[cfg(feature = "websocket")]
             self.web.plaintext_addr.map(ListenAddr::WebSocket),
             // This comes last, so that no file is created if a port is in use.
-            self.unix_socket.clone().map(ListenAddr::Unix),
+            self.unix_socket.clone().or(self.given_unix.as_ref().map(|_| PathBuf::new())).map(ListenAddr::Unix),
         ];
         addrs.into_iter().flatten()
     }
@@ -88,8 +106,9 @@ impl ServerConfigBuilder {
 
         /// Listens on a Unix socket as well, without TLS. Requires the feature `tcp`, and is not available on Windows.
         ///
-        /// The permissions of the file and its directory decide who can connect. The process's umask applies, which
-        /// usually admits only its own user. A caller's [identity](crate::Context::peer_identity) is its user id, such
+        /// The permissions of the file and its directory decide who can connect. Without a
+        /// [mode](Self::with_unix_socket_mode), the process's umask applies, which usually admits only its own user. A
+        /// caller's [identity](crate::Context::peer_identity) is its user id, such
         /// as `uid:1000`, for `allow` and [`with_allowed_clients`](Self::with_allowed_clients).
         ///
         /// The file remains when the server stops. The next server replaces it, unless a process still listens on it,
@@ -106,6 +125,32 @@ impl ServerConfigBuilder {
         /// # drop((server, client)); Ok(()) }
         /// ```
         pub fn with_unix_socket(path: impl Into<PathBuf>) => listeners.unix_socket = Some(path.into());
+
+        /// Sets the permissions of the file of [`with_unix_socket`](Self::with_unix_socket), such as `0o660` to admit its
+        /// group (default: those of the replaced file, or the umask's). Requires the feature `tcp`.
+        ///
+        /// A client needs the permission to write. The mode applies before any client can connect.
+        pub fn with_unix_socket_mode(mode: u32) => listeners.unix_socket_mode = Some(mode);
+
+        /// Serves TLS on a TCP socket that listens already, such as one from systemd's socket activation. Requires the
+        /// feature `tcp`.
+        ///
+        /// The server binds no port itself, and has no QUIC, as with [`with_tcp_only`](Self::with_tcp_only). Only one
+        /// server can start with this configuration.
+        pub fn with_tcp_listener(listener: std::net::TcpListener)
+            => listeners.given_tcp = Some(Arc::new(Mutex::new(Some(listener.into()))));
+    }
+
+    /// Serves on a Unix socket that listens already, such as one from systemd's socket activation, which the crate
+    /// `listenfd` returns. Requires the feature `tcp`.
+    ///
+    /// It replaces [`with_unix_socket`](Self::with_unix_socket) and its mode, and the server does not touch its file. Only
+    /// one server can start with this configuration.
+    #[cfg(all(feature = "tcp", unix))]
+    pub fn with_unix_listener(mut self, listener: std::os::unix::net::UnixListener) -> Self {
+        let socket = std::os::fd::OwnedFd::from(listener).into();
+        self.listeners.given_unix = Some(Arc::new(Mutex::new(Some(socket))));
+        self
     }
 
     pub(super) fn check_listeners(&mut self) -> Result<(), ConfigError> {
@@ -116,6 +161,10 @@ impl ServerConfigBuilder {
                 tracing::warn!("`{setting}` takes its value as the name of a file: {mistake}");
             }
         }
+        if let Some(mode) = self.listeners.unix_socket_mode.filter(|mode| *mode > MODE_MAX) {
+            let reason = format!("{mode} is not a mode: write it in octal, such as 0o660");
+            return Err(ConfigError::setting("with_unix_socket_mode", reason));
+        }
         #[cfg(feature = "websocket")]
         {
             self.listeners.web = self.check_web()?;
@@ -124,6 +173,7 @@ impl ServerConfigBuilder {
             let needs_tls = [
                 ("with_tcp_fallback", self.listeners.has_tcp_fallback),
                 ("with_tcp_only", self.listeners.is_tcp_only),
+                ("with_tcp_listener", self.listeners.given_tcp.is_some()),
                 ("with_bind_addr", self.bind_addr.parsed() != super::IpAndPort::loopback().parsed()),
                 ("with_cert_and_key", self.identity.is_some()),
                 ("with_client_ca_cert", !self.trusted.is_empty()),
@@ -137,3 +187,6 @@ impl ServerConfigBuilder {
         Ok(())
     }
 }
+
+/// All permissions. The usual modes exceed it if they are written in decimal by mistake.
+const MODE_MAX: u32 = 0o777;

@@ -49,6 +49,8 @@ pub(crate) use connection::{ConnectionSettings, Timeout};
 pub(crate) use limits::CALL_TIMEOUT;
 #[cfg(not(browser))]
 pub(crate) use listeners::ListenAddr;
+#[cfg(tcp)]
+pub(crate) use listeners::{GivenListener, Listeners};
 #[cfg(websocket)]
 pub(crate) use proxy::Proxy;
 #[cfg(not(browser))]

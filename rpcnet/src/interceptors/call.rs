@@ -1,10 +1,10 @@
 //! A call as interceptors see it.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{any::Any, net::SocketAddr, sync::Arc, time::Duration};
 
 use crate::{
     Context, Metadata, Method,
-    call::{AttemptCount, MessageCounts, StreamingCall, UnaryCall},
+    call::{AttemptCount, Extensions, MessageCounts, StreamingCall, UnaryCall},
     proto::Encoding,
     sys::runtime::{Instant, SystemInstant, system_instant},
 };
@@ -15,6 +15,8 @@ pub struct Call {
     method: &'static Method,
     metadata: Metadata,
     has_new_metadata: bool,
+    /// `None` until an interceptor adds one. Then it includes those of the context.
+    extensions: Option<Box<Extensions>>,
     /// The encoding of the call's messages. Only used on a client.
     encoding: Encoding,
     deadline: Option<Instant>,
@@ -50,6 +52,50 @@ impl Call {
     pub fn metadata_mut(&mut self) -> &mut Metadata {
         self.has_new_metadata = true;
         &mut self.metadata
+    }
+
+    /// Adds a value to the call, and replaces an earlier one of its type. It is never sent.
+    ///
+    /// Later interceptors read it with [`Call::extension`], and the handler with [`Context::extension`].
+    ///
+    /// ```
+    /// use rpcnet::{Context, RpcError, interceptors::{Call, Interceptor, Next, Success}};
+    ///
+    /// struct Tenant(String);
+    /// struct FindTenant;
+    ///
+    /// impl Interceptor for FindTenant {
+    ///     async fn intercept(&self, call: &mut Call, next: impl Next) -> Result<Success, RpcError> {
+    ///         call.insert_extension(Tenant("acme".to_owned()));
+    ///         next.run(call).await
+    ///     }
+    /// }
+    ///
+    /// // In a handler:
+    /// fn tenant() -> Option<String> {
+    ///     Some(Context::current()?.extension::<Tenant>()?.0.clone())
+    /// }
+    /// ```
+    pub fn insert_extension<T: Any + Send + Sync>(&mut self, value: T) {
+        let mut extensions = self.extensions().cloned().unwrap_or_default();
+        extensions.insert(value);
+        self.extensions = Some(Box::new(extensions));
+    }
+
+    /// Returns the value of the type `T` that an interceptor has [added](Self::insert_extension).
+    pub fn extension<T: Any>(&self) -> Option<&T> {
+        self.extensions()?.get()
+    }
+
+    fn extensions(&self) -> Option<&Extensions> {
+        self.extensions.as_deref().or_else(|| self.context.as_ref()?.extensions())
+    }
+
+    /// Returns the context in which the handler runs, if an interceptor has changed the call.
+    #[inline]
+    pub(crate) fn changed_context(&self) -> Option<Context> {
+        let context = self.context.as_ref().filter(|_| self.has_new_metadata || self.extensions.is_some())?;
+        Some(context.with_changes(self.metadata.clone(), self.extensions().cloned().unwrap_or_default()))
     }
 
     /// Returns the deadline of the call, if it has one.
@@ -129,6 +175,7 @@ impl Call {
             method: method.unwrap_or(UNNAMED),
             metadata,
             has_new_metadata: false,
+            extensions: None,
             encoding,
             deadline,
             context: None,
@@ -160,7 +207,15 @@ impl Call {
     /// Creates a `Call` that describes an attempt of this call.
     pub(crate) fn for_attempt(&self, metadata: Metadata, server: Option<SocketAddr>) -> Self {
         let call = Self::new(Some(self.method), metadata, self.encoding, self.deadline, self.messages());
-        Self { server, server_port: self.server_port, attempt: self.attempt, worker: self.worker.clone(), ..call }
+        let extensions = self.extensions.clone();
+        Self {
+            server,
+            extensions,
+            server_port: self.server_port,
+            attempt: self.attempt,
+            worker: self.worker.clone(),
+            ..call
+        }
     }
 
     /// Copies the call for a `tower` layer, which needs to own it.

@@ -60,14 +60,34 @@ impl Server {
         addr: Option<SocketAddr>,
         identity: Option<PeerIdentity>,
     ) -> Result<(), RpcError> {
-        self.shared.add_open_entrance("`serve_stream`");
-        let client = AdmittedClient::without_tls(
-            &self.shared,
-            RemoteEnd::new(Carrier::Stream, addr.unwrap_or(NO_ADDR)),
-            identity,
-        )?;
+        let client = self.admit_stream(RemoteEnd::new(Carrier::Stream, addr.unwrap_or(NO_ADDR)), identity)?;
         self.shared.io_runtimes.spawn(client.serve(buffered(stream)));
         Ok(())
+    }
+
+    /// Serves a client like [`Server::serve_stream`], on a stream that ends when the client's process does, such as a
+    /// pipe. Requires the feature `tcp`.
+    ///
+    /// Silence does not end the connection, unless either end sets a [silence
+    /// timeout](crate::ServerConfigBuilder::with_silence_timeout).
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Server::serve_stream`].
+    pub fn serve_local_stream(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Send + 'static,
+        identity: Option<PeerIdentity>,
+    ) -> Result<(), RpcError> {
+        let peer = RemoteEnd { is_local: true, ..RemoteEnd::new(Carrier::Stream, NO_ADDR) };
+        let client = self.admit_stream(peer, identity)?;
+        self.shared.io_runtimes.spawn(client.serve(buffered(stream)));
+        Ok(())
+    }
+
+    fn admit_stream(&self, peer: RemoteEnd, identity: Option<PeerIdentity>) -> Result<AdmittedClient, RpcError> {
+        self.shared.add_open_entrance("`serve_stream`");
+        AdmittedClient::without_tls(&self.shared, peer, identity)
     }
 }
 
@@ -210,10 +230,8 @@ fn assign(shared: &Arc<ServerShared>, accepted: Accepted, peer: RemoteEnd) {
                 });
             }
         }
-        Accepted::Unix { stream, uid } => {
-            if let Ok(client) =
-                AdmittedClient::without_tls(shared, peer, Some(PeerIdentity::new([format!("uid:{uid}")])))
-            {
+        Accepted::Unix { stream, identity } => {
+            if let Ok(client) = AdmittedClient::without_tls(shared, peer, Some(identity)) {
                 shared.io_runtimes.spawn(async move {
                     if let Ok(stream) = unix::register(stream) {
                         client.serve(buffered(stream)).await;

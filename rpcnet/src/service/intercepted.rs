@@ -127,7 +127,7 @@ struct Handler<'a, F> {
 
 impl<F: Future<Output = Reply> + Send> Next for Handler<'_, F> {
     fn run(mut self, call: &mut Call) -> impl Future<Output = Result<Success, RpcError>> + Send {
-        let context = call.new_metadata().and_then(|metadata| Some(call.context()?.with_metadata(metadata.clone())));
+        let context = call.changed_context();
         // This takes fewer instructions than an `async` block.
         poll_fn(move |cx| {
             *self.has_run = true;

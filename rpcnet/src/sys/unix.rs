@@ -15,8 +15,8 @@ use super::sockets::BACKLOG;
 use access::Access;
 
 /// Listens on `path`. Replaces a socket file on which no process listens any more, and no other file. The new file
-/// gets the owner, the group and the permissions of the replaced one.
-pub(crate) fn listen(path: &Path) -> io::Result<Socket> {
+/// gets the owner and the group of the replaced one, and its permissions unless there is a `mode`.
+pub(crate) fn listen(path: &Path, mode: Option<u32>) -> io::Result<Socket> {
     let addr = SockAddr::unix(path)?;
     let replaced = Access::of(path);
     if let Ok(file) = fs::symlink_metadata(path) {
@@ -37,6 +37,9 @@ pub(crate) fn listen(path: &Path) -> io::Result<Socket> {
     {
         let path = path.display();
         tracing::warn!(%error, %path, "cannot keep the owner and permissions of the socket file; set them again");
+    }
+    if let Some(mode) = mode {
+        access::set_mode(path, mode)?;
     }
     socket.listen(BACKLOG)?;
     Ok(socket)
@@ -68,10 +71,13 @@ impl Listener {
         UnixListener::from_std(OwnedFd::from(socket).into()).map(Self)
     }
 
-    /// Returns the next connection, which is not registered with a runtime, and the user id of its peer.
-    pub(crate) async fn accept(&self) -> io::Result<(Socket, u32)> {
+    /// Returns the next connection, which is not registered with a runtime, and the user, group and process ids of its
+    /// peer.
+    pub(crate) async fn accept(&self) -> io::Result<(Socket, (u32, u32, Option<u32>))> {
         let (stream, _) = self.0.accept().await?;
-        let uid = stream.peer_cred()?.uid();
-        Ok((OwnedFd::from(stream.into_std()?).into(), uid))
+        let peer = stream.peer_cred()?;
+        // Linux reports 0 for a process in another namespace.
+        let pid = peer.pid().and_then(|pid| u32::try_from(pid).ok()).filter(|pid| *pid != 0);
+        Ok((OwnedFd::from(stream.into_std()?).into(), (peer.uid(), peer.gid(), pid)))
     }
 }

@@ -5,7 +5,7 @@ use std::{io, path::Path};
 use socket2::Socket;
 use tokio::io::Empty;
 
-pub(crate) fn listen(_: &Path) -> io::Result<Socket> {
+pub(crate) fn listen(_: &Path, _: Option<u32>) -> io::Result<Socket> {
     unsupported()
 }
 
@@ -28,7 +28,7 @@ impl Listener {
         unsupported()
     }
 
-    pub(crate) async fn accept(&self) -> io::Result<(Socket, u32)> {
+    pub(crate) async fn accept(&self) -> io::Result<(Socket, (u32, u32, Option<u32>))> {
         unsupported()
     }
 }

@@ -21,6 +21,8 @@ pub(crate) use link::{Link, PeerKey};
 #[cfg(test)]
 pub(crate) use resolve::TEST_HOSTS;
 pub(crate) use route::TargetRoute;
+#[cfg(tcp)]
+pub(crate) use streams::StreamKind;
 
 use crate::{ErrorKind, Executed, RpcError, input::conversions::conversions};
 
@@ -100,6 +102,14 @@ impl Target {
     /// Returns whether the target has no network address.
     pub(crate) fn is_local(&self) -> bool {
         matches!(self.inner, Inner::Local(_))
+    }
+
+    /// Returns whether connecting starts a process. A client then connects only once.
+    pub(crate) fn is_plugin(&self) -> bool {
+        #[cfg(tcp)]
+        return matches!(self.route, TargetRoute::Stream(_, StreamKind::Plugin));
+        #[cfg(not(tcp))]
+        return false;
     }
 
     /// Returns an error if the target was created from invalid text.

@@ -21,7 +21,7 @@ pub(crate) enum TargetRoute {
     },
     Unix(PathBuf),
     #[cfg(tcp)]
-    Stream(super::streams::Opener),
+    Stream(super::streams::Opener, super::StreamKind),
 }
 
 impl TargetRoute {
@@ -32,7 +32,7 @@ impl TargetRoute {
             Self::WebSocket { .. } => Carrier::WebSocket,
             Self::Unix(_) => Carrier::Unix,
             #[cfg(tcp)]
-            Self::Stream(_) => Carrier::Stream,
+            Self::Stream(..) => Carrier::Stream,
         }
     }
 }

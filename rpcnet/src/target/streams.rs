@@ -31,15 +31,44 @@ impl Target {
         F: Future<Output = io::Result<S>> + Send + 'static,
         S: AsyncRead + AsyncWrite + Send + 'static,
     {
+        Self::of_kind(StreamKind::Remote, name.into(), open)
+    }
+
+    /// Creates a target like [`Target::from_streams`], for streams that end when the other process does, such as pipes.
+    ///
+    /// Silence does not end such a connection, unless either end sets a [silence
+    /// timeout](crate::ClientConfigBuilder::with_silence_timeout). The server must use
+    /// [`serve_local_stream`](crate::Server::serve_local_stream).
+    pub fn from_local_streams<F, S>(name: impl Into<String>, open: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = io::Result<S>> + Send + 'static,
+        S: AsyncRead + AsyncWrite + Send + 'static,
+    {
+        Self::of_kind(StreamKind::Local, name.into(), open)
+    }
+
+    pub(crate) fn of_kind<F, S>(kind: StreamKind, name: String, open: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = io::Result<S>> + Send + 'static,
+        S: AsyncRead + AsyncWrite + Send + 'static,
+    {
         let open = move || -> Opening {
             let opening = open();
             Box::pin(async { Ok(Box::pin(opening.await?) as _) })
         };
-        Self {
-            inner: Inner::Local(name.into()),
-            route: TargetRoute::Stream(Opener(Arc::new(AssertUnwindSafe(Box::new(open))))),
-        }
+        let opener = Opener(Arc::new(AssertUnwindSafe(Box::new(open))));
+        Self { inner: Inner::Local(name), route: TargetRoute::Stream(opener, kind) }
     }
+}
+
+/// The other end of a custom stream.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum StreamKind {
+    /// It may be on another machine, and can vanish without ending the stream.
+    Remote,
+    Local,
+    /// A process that each connection starts anew.
+    Plugin,
 }
 
 /// A function that opens byte streams. It equals only its clones.

@@ -34,6 +34,8 @@ mod config;
 mod connection_data;
 #[cfg(feature = "tcp")]
 mod cut_responses;
+#[cfg(feature = "tcp")]
+mod daemons;
 mod deadline;
 mod decoded_size;
 mod depth;

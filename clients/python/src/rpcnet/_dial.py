@@ -137,6 +137,7 @@ class Dial:
             await loop.sock_connect(plain, route.address)
             if self._target.is_unix:
                 connection.mux.peer_names = unix_names(plain)
+                connection.mux.liveness.is_local = True
             if route.proxy:
                 await route.proxy.tunnel(plain, self._target)
             carrier = await self._carrier(connection.mux)

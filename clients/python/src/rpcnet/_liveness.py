@@ -34,6 +34,7 @@ class Liveness:
 
     def __init__(self, now: float) -> None:
         self.timeout = DEFAULT_SILENCE_TIMEOUT
+        self.is_local = False  # Whether the system reports the peer's end, so that silence needs no timeout.
         self.round_trip = 0.0
         self.shortest_round_trip = inf
         self.heard_at = now
@@ -46,7 +47,7 @@ class Liveness:
     def negotiate(self, own_timeout: float, peer_timeout: float) -> None:
         """Applies the smaller of the announced idle timeouts. Zero means none."""
         announced = [timeout for timeout in (own_timeout, peer_timeout) if timeout]
-        self.timeout = min(announced, default=DEFAULT_SILENCE_TIMEOUT)
+        self.timeout = min(announced, default=inf if self.is_local else DEFAULT_SILENCE_TIMEOUT)
 
     def on_heard(self, now: float, size: int) -> None:
         self.heard_at = now

@@ -174,6 +174,11 @@ impl Parameters {
     }
 }
 
+/// Returns whether `frames` starts with the whole type of a frame that does not exist.
+pub(super) fn starts_with_unknown_frame(mut frames: &[u8]) -> bool {
+    number(&mut frames).is_ok_and(|kind| !matches!(kind, PADDING..=APPLICATION_CLOSE | PARAMETERS | PING | PONG))
+}
+
 /// Removes a variable-length integer from the start of `input` (RFC 9000, section 16).
 pub(super) fn number(input: &mut &[u8]) -> Result<u64, Violation> {
     let first = *input.first().ok_or(Violation::ENCODING)?;

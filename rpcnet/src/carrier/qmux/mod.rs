@@ -51,7 +51,7 @@ use driver::Driver;
 use frame::{BIDIRECTIONAL, Close, Parameters, UNIDIRECTIONAL};
 use mux::Mux;
 use shared::Shared;
-use timers::{KeepAlive, Timers};
+use timers::{KeepAlive, NO_TIMEOUT, Timers};
 
 /// The other end of a byte stream.
 #[derive(Clone, Debug)]
@@ -59,6 +59,8 @@ pub(crate) struct RemoteEnd {
     pub(crate) carrier: Carrier,
     pub(crate) addr: SocketAddr,
     pub(crate) key: PeerKey,
+    /// Whether the peer runs on this machine, whose system ends the stream when the peer is gone.
+    pub(crate) is_local: bool,
     /// The verified certificate chain, if this end has made a TLS handshake.
     pub(crate) certificates: Vec<Vec<u8>>,
     /// The address from which this end has opened a TCP connection.
@@ -72,6 +74,7 @@ impl RemoteEnd {
             carrier,
             addr,
             key: addr.into(),
+            is_local: carrier == Carrier::Unix,
             certificates: Vec::new(),
             #[cfg(tcp)]
             source: None,
@@ -98,8 +101,9 @@ pub(crate) fn start(socket: Socket, peer: RemoteEnd, role: Role, settings: &Conn
             (true, Windows::of_server(settings), [streams_max, responses_max])
         }
     };
+    let idle_timeout = Some(settings.idle_timeout).filter(|_| !(peer.is_local && settings.has_default_idle_timeout));
     let own = Parameters {
-        idle_timeout_ms: settings.idle_timeout.as_millis() as u64,
+        idle_timeout_ms: idle_timeout.map_or(0, |timeout| timeout.as_millis() as u64),
         connection_window: windows.connection,
         stream_windows: [windows.stream, windows.stream, windows.stream_max],
         streams_max,
@@ -107,7 +111,7 @@ pub(crate) fn start(socket: Socket, peer: RemoteEnd, role: Role, settings: &Conn
     let mut mux = Mux::new(is_server, own);
     // The first ping measures the round-trip time.
     let _ = mux.ping();
-    let path = Arc::new(Path::of_byte_stream());
+    let path = Arc::new(Path::of_byte_stream(idle_timeout.is_none()));
     let keep_alive = match settings.keep_alive_interval {
         Some(interval) => KeepAlive::After(interval),
         // Browsers throttle the timers of hidden tabs, but deliver their messages.
@@ -116,7 +120,7 @@ pub(crate) fn start(socket: Socket, peer: RemoteEnd, role: Role, settings: &Conn
         }
         None => KeepAlive::Never,
     };
-    let timers = Timers::new(settings.idle_timeout, keep_alive, Instant::now());
+    let timers = Timers::new(idle_timeout.unwrap_or(NO_TIMEOUT), keep_alive, Instant::now());
     let shared = Arc::new(Shared::new(mux, Driver::new(socket, Arc::clone(&path), timers)));
     let task = Task(Arc::clone(&shared));
     let connection = Connection {

@@ -1,6 +1,6 @@
 //! Divides a byte stream into records. A record is its size, followed by whole frames.
 
-use super::frame::{Violation, number};
+use super::frame::{Violation, number, starts_with_unknown_frame};
 
 /// Finds the records in the received bytes.
 #[derive(Debug, Default)]
@@ -28,10 +28,13 @@ impl Splitter {
             let (part, rest) = bytes.split_at(missing.min(bytes.len()));
             self.partial.extend(part);
             bytes = rest;
-            if let Some((start, end)) = bounds(&self.partial)?
-                && end == self.partial.len()
-            {
-                each(&std::mem::take(&mut self.partial)[start..])?;
+            match bounds(&self.partial)? {
+                Some((start, end)) if end == self.partial.len() => each(&std::mem::take(&mut self.partial)[start..])?,
+                // Text on the stream reads as a long record, whose rest may never arrive.
+                Some((start, _)) if starts_with_unknown_frame(&self.partial[start..]) => {
+                    return Err(Violation::ENCODING);
+                }
+                _ => {}
             }
         }
         Ok(())

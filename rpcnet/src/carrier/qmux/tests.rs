@@ -223,6 +223,31 @@ async fn idle_connection_ends_unless_it_is_kept_alive() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn silence_ends_a_local_connection_only_if_an_end_has_a_timeout() {
+    for (have_defaults, stays_open) in [([true, true], true), ([false, true], false), ([true, false], false)] {
+        let (near, far) = duplex(1000);
+        let ends = [(near, Role::Client, have_defaults[0]), (far, Role::Server { streams_max: 2 }, have_defaults[1])];
+        let ends = ends.map(|(socket, role, has_default_idle_timeout)| {
+            let settings = ConnectionSettings { has_default_idle_timeout, ..ConnectionSettings::default() };
+            let (connected, task) = start(buffered(socket), RemoteEnd::new(Carrier::Unix, NO_ADDR), role, &settings);
+            tokio::spawn(task.run(None));
+            connected
+        });
+        sleep(Duration::from_hours(48)).await;
+        assert_eq!(ends.map(|(end, _)| end.close_reason().is_none()), [stays_open; 2], "{have_defaults:?}");
+    }
+}
+
+#[test]
+fn text_on_the_stream_ends_the_connection_at_once() {
+    for text in ["compiling\n", "Done.\n", "error: no such file\n"] {
+        let mut mux = server(SMALL);
+        mux.receive(text.as_bytes());
+        assert_eq!(mux.end.as_ref().map(|error| error.kind()), Some(ErrorKind::Protocol), "{text}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_websocket_servers_ping_by_default() {
     for (carrier, has_default_keep_alive, stays_open) in
         [(Carrier::WebSocket, true, true), (Carrier::WebSocket, false, false), (Carrier::Tcp, true, false)]
@@ -289,7 +314,7 @@ impl AsyncBufRead for Never {
 #[test]
 fn one_delayed_ping_hardly_changes_the_round_trip_time() {
     let rtt = Duration::from_millis(40);
-    let path = Path::of_byte_stream();
+    let path = Path::of_byte_stream(false);
     path.record_round_trip(rtt);
     path.record_round_trip(Duration::from_secs(20));
     assert!(path.smoothed_rtt() < 3 * rtt);

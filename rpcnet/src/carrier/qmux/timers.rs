@@ -110,6 +110,9 @@ impl Timers {
     }
 }
 
+/// An idle timeout that never passes, and can still be added to a time.
+pub(super) const NO_TIMEOUT: Duration = Duration::from_hours(30 * 365 * 24);
+
 /// The number of received bytes after which an end sends something. They take 0.7 s at 48 kbit/s.
 const UNANSWERED_BYTES_MAX: usize = 4 * 1024;
 

@@ -14,7 +14,7 @@ use crate::{
         tls::Versions,
     },
     sys::{sockets, unix},
-    target::TargetRoute,
+    target::{StreamKind, TargetRoute},
 };
 
 /// Connects to the server at `addr`, and starts the connection's task on the current runtime.
@@ -37,7 +37,10 @@ pub(in crate::carrier) async fn connect(
         TargetRoute::Unix(path) => {
             buffered(unix::connect(path).await.map_err(|error| not_opened(Carrier::Unix, error))?)
         }
-        TargetRoute::Stream(open) => buffered(open.call().await.map_err(|error| not_opened(Carrier::Stream, error))?),
+        TargetRoute::Stream(open, kind) => {
+            peer.is_local = *kind != StreamKind::Remote;
+            buffered(open.call().await.map_err(|error| not_opened(Carrier::Stream, error))?)
+        }
     };
     let settings = &config.settings().connection;
     let (connected, task) = qmux::start(socket, peer.clone(), Role::Client, settings);

@@ -6,15 +6,18 @@ use socket2::Socket;
 use tokio::net::TcpListener;
 
 use crate::{
-    Carrier, ErrorKind, Executed, RpcError,
+    Carrier, ErrorKind, Executed, PeerIdentity, RpcError,
+    call::PeerProcess,
     carrier::{ListeningSocket, qmux::RemoteEnd},
-    config::ListenAddr,
+    config::{GivenListener, ListenAddr, Listeners},
     sys::{port::not_bound, sockets, unix},
     target::{NO_ADDR, PeerKey},
 };
 
-/// Listens on `addr`, unless an inherited socket does so already. `port` is the address of the server's QUIC port.
+/// Listens on `addr`, unless a given or an inherited socket does so already. `port` is the address of the server's QUIC
+/// port.
 pub(crate) fn bind(
+    settings: &Listeners,
     addr: &ListenAddr,
     port: SocketAddr,
     inherited: &mut Vec<ListeningSocket>,
@@ -24,6 +27,9 @@ pub(crate) fn bind(
         ListenAddr::WebSocket(addr) => (WEBSOCKET, *addr),
         ListenAddr::Unix(_) => (UNIX, NO_ADDR),
     };
+    if let Some(given) = settings.given(addr) {
+        return Ok(ListeningSocket { kind, socket: take(given)? });
+    }
     let is_same = |socket: &Socket| match addr {
         ListenAddr::Unix(path) => unix::is_bound_to(socket, path),
         _ => sockets::ip_addr(socket)
@@ -33,7 +39,7 @@ pub(crate) fn bind(
         return Ok(inherited.swap_remove(index));
     }
     let socket = match addr {
-        ListenAddr::Unix(path) => unix::listen(path).map_err(|error| {
+        ListenAddr::Unix(path) => unix::listen(path, settings.unix_socket_mode).map_err(|error| {
             let message =
                 format!("cannot listen on the Unix socket {}: {error}", crate::input::files::socket_name(path));
             RpcError::new(ErrorKind::Io, Executed::No, message).with_io_kind(error.kind())
@@ -41,6 +47,14 @@ pub(crate) fn bind(
         _ => sockets::listen(ip_addr).map_err(|error| not_bound(format_args!("{ip_addr} (TCP)"), error)),
     };
     Ok(ListeningSocket { kind, socket: socket? })
+}
+
+fn take(given: &GivenListener) -> Result<Socket, RpcError> {
+    let unusable =
+        |reason| RpcError::new(ErrorKind::Configuration, Executed::No, format!("cannot use the listener: {reason}"));
+    let socket = given.lock().take().ok_or_else(|| unusable("another server has it; pass a new one".to_owned()))?;
+    socket.set_nonblocking(true).map_err(|error| unusable(error.to_string()))?;
+    Ok(socket)
 }
 
 /// A listening socket that is registered with the current runtime.
@@ -52,7 +66,7 @@ pub(crate) enum Listener {
 /// A connection that belongs to no runtime yet.
 pub(crate) enum Accepted {
     Tcp { stream: std::net::TcpStream, uses_tls: bool },
-    Unix { stream: Socket, uid: u32 },
+    Unix { stream: Socket, identity: PeerIdentity },
 }
 
 impl Listener {
@@ -74,9 +88,9 @@ impl Listener {
                 ))
             }
             Self::Unix(listener) => {
-                let (stream, uid) = listener.accept().await?;
+                let (stream, (uid, gid, pid)) = listener.accept().await?;
                 let peer = RemoteEnd { key: PeerKey::Local(uid.into()), ..RemoteEnd::new(Carrier::Unix, NO_ADDR) };
-                Ok((Accepted::Unix { stream, uid }, peer))
+                Ok((Accepted::Unix { stream, identity: PeerIdentity::of_process(PeerProcess { uid, gid, pid }) }, peer))
             }
         }
     }

@@ -139,10 +139,11 @@ fn verify(
 /// Returns the names of a verified certificate. The authority of a trust domain is not trusted for DNS names.
 pub(super) fn identity(trusted: &TrustedCertificates, certificate: &CertificateDer<'_>) -> PeerIdentity {
     let names = names::identity(certificate);
-    match names.spiffe_id() {
+    let names = match names.spiffe_id() {
         Some(id) if trusted.is_bound(id) => PeerIdentity::new([id]),
         _ => names,
-    }
+    };
+    names.with_certificate(certificate)
 }
 
 /// Describes the problem, the certificate and the solution, for the server's log.

@@ -154,7 +154,8 @@ impl ServerCertificate {
         Some(match settings.transport.server_spiffe_id {
             Some(_) => super::client_auth::identity(trusted, &certificate),
             // The general authorities have verified it, which are not trusted for the IDs of a trust domain.
-            None => PeerIdentity::new(names::identity(&certificate).names().filter(|name| !trusted.is_bound(name))),
+            None => PeerIdentity::new(names::identity(&certificate).names().filter(|name| !trusted.is_bound(name)))
+                .with_certificate(&certificate),
         })
     }
 

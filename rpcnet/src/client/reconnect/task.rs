@@ -48,6 +48,7 @@ impl ReconnectTask {
         services: Option<Services>,
         attempts: Attempts,
     ) -> Self {
+        let attempts = if target.is_plugin() { Attempts::One } else { attempts };
         Self { managed, target, config, services, attempts, attempted_at: Instant::now(), local_port: None }
     }
 
@@ -142,6 +143,9 @@ impl Owner for &mut ReconnectTask {
     }
 
     async fn dial(&mut self, history: History, answers: &Answers) -> Result<Established, RpcError> {
+        if self.target.is_plugin() && history.has_connected() {
+            return std::future::pending().await;
+        }
         self.attempted_at = Instant::now();
         self.managed.record_handshake(history.attempt_time);
         let config = Services::config(self.services.as_ref().map(|services| &*services.host), &self.config);
@@ -169,6 +173,11 @@ impl Owner for &mut ReconnectTask {
             Change::Heard(connection) => {
                 self.log_change("the server answers again");
                 self.managed.set(Status::Ready(connection));
+            }
+            // Another attempt would restart the plugin, without the state that its host has given it.
+            Change::Lost(error) | Change::Failed { error, .. } if self.target.is_plugin() => {
+                self.managed.set(Status::Closed(error));
+                std::future::pending().await
             }
             Change::Lost(reason) => self.on_lost(reason).await,
             Change::Failed { error, state, retry_at } => self.on_failed(error, state, retry_at),

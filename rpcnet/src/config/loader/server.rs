@@ -57,6 +57,7 @@ section! { "server", ServerConfig, ServerConfigBuilder, [
     with_feature!("tcp", "tcp_only", |builder, value| Ok(builder.with_tcp_only(value.parse()?))),
     with_feature!("websocket", "probe_addr", |builder, value| Ok(builder.with_probe_addr(value.string()?))),
     with_feature!("tcp", "unix_socket", |builder, value| Ok(builder.with_unix_socket(value.literal_path()?))),
+    with_feature!("tcp", "unix_socket_mode", |builder, value| Ok(builder.with_unix_socket_mode(mode(value)?))),
     with_feature!("websocket", "plaintext_websocket", |builder, value| {
         Ok(builder.with_plaintext_websocket(value.string()?))
     }),
@@ -81,6 +82,14 @@ section! { "server", ServerConfig, ServerConfigBuilder, [
     ("max_memory_for_messages", |builder, value| Ok(builder.with_max_memory_for_messages(value.bytes()?))),
     ("max_memory_per_connection", |builder, value| Ok(builder.with_max_memory_per_connection(value.bytes()?))),
 ]}
+
+/// Parses the permissions of a file, which are octal with or without a prefix.
+#[cfg(feature = "tcp")]
+fn mode(value: &super::Value) -> Result<u32, String> {
+    let text = value.string()?;
+    let digits = text.strip_prefix("0o").unwrap_or(text);
+    u32::from_str_radix(digits, 8).map_err(|_| format!("`{text}` is not an octal mode, such as 660"))
+}
 
 /// Returns the entries of a list. An empty one usually comes from a variable that a script has not set.
 #[cfg(feature = "websocket")]

@@ -269,7 +269,7 @@ mod tests {
     #[cfg(feature = "tcp")]
     #[tokio::test(start_paused = true)]
     async fn leaves_a_byte_stream_time_for_retransmissions() {
-        let peer = Peer::new(Path::of_byte_stream(), Duration::ZERO);
+        let peer = Peer::new(Path::of_byte_stream(false), Duration::ZERO);
         peer.is_paused.set(true);
         let _call = peer.health.permits.try_acquire();
         assert_eq!(time_until(peer.health.silent(), peer.watch(DEFAULT)).await.as_millis(), 1700);

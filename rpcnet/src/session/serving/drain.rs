@@ -160,7 +160,8 @@ impl Session {
         while unanswered * PING_INTERVAL < limit + 2 * path.min_rtt() {
             self.carrier.ping();
             sleep(PING_INTERVAL).await;
-            let is_silent = mem::replace(&mut heard, path.heard()) == heard;
+            let is_paused_call = path.outlasts_silence && self.has_calls();
+            let is_silent = mem::replace(&mut heard, path.heard()) == heard && !is_paused_call;
             // The limit is not lowered if a call ends during the silence, because the client may not have its response.
             (unanswered, limit) =
                 if is_silent { (unanswered + 1, limit.max(silence_max())) } else { (0, silence_max()) };

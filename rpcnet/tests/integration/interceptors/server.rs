@@ -219,3 +219,39 @@ async fn interceptor_can_answer_instead_of_the_handler() {
     assert_eq!(handler.calls(), 0);
     assert_eq!(client.sum(rpcnet::stream::iter([1, 2])).await.expect("the handler's response"), 3);
 }
+
+#[tokio::test]
+async fn typed_value_reaches_later_interceptors_and_the_handler_of_its_call_only() {
+    struct Tenant(String);
+    let find = |call: &mut Call| {
+        if let Some(name) = call.metadata().text("tenant").map(str::to_owned) {
+            call.insert_extension(Tenant(name));
+        }
+        Ok(())
+    };
+    let rename = |call: &mut Call| {
+        if let Some(Tenant(name)) = call.extension() {
+            call.insert_extension(Tenant(name.to_uppercase()));
+        }
+        Ok(())
+    };
+    let change_metadata = |call: &mut Call| call.metadata_mut().insert("seen", "yes");
+
+    #[rpcnet::service]
+    trait Tenants {
+        async fn name(&self) -> Option<String>;
+    }
+    struct Handler;
+    impl Tenants for Handler {
+        async fn name(&self) -> Option<String> {
+            tokio::task::yield_now().await;
+            Some(Context::current()?.extension::<Tenant>()?.0.clone())
+        }
+    }
+    // The second layer gets the value from the context, instead of the call.
+    let service = TenantsServer::new(Handler).with_interceptor(change_metadata).with_interceptor((find, rename));
+    let client = TenantsClient::new(InProcess::new(service));
+    let named = client.with_metadata(metadata("tenant", "acme")).name().await.expect("a response");
+    assert_eq!(named.as_deref(), Some("ACME"));
+    assert_eq!(client.name().await.expect("a response"), None);
+}

@@ -1,0 +1,33 @@
+//! Both ends of a plugin. Here it is the same program as its host, with another argument.
+
+use std::{env, error::Error, process::Command};
+
+use rpcnet::{ClientConfig, Server, ServerConfig, Target};
+
+#[rpcnet::service]
+pub trait Shouting {
+    async fn shout(&self, text: String) -> String;
+}
+
+struct Capitals;
+
+impl Shouting for Capitals {
+    async fn shout(&self, text: String) -> String {
+        // The standard output carries the calls.
+        eprintln!("plugin: shouting {} bytes", text.len());
+        format!("{}!", text.to_uppercase())
+    }
+}
+
+/// Runs in the host.
+pub async fn start() -> Result<ShoutingClient, Box<dyn Error>> {
+    let mut command = Command::new(env::current_exe()?);
+    command.arg("plugin");
+    Ok(ShoutingClient::connect(Target::plugin(command), ClientConfig::without_tls().build()?).await?)
+}
+
+/// Runs in the plugin, until the host goes away.
+pub async fn serve() -> Result<(), Box<dyn Error>> {
+    let server = Server::builder(ServerConfig::without_tls().build()?).service(ShoutingServer::new(Capitals));
+    Ok(server.start().await?.serve_stdio().await?)
+}

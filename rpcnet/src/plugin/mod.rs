@@ -1,0 +1,8 @@
+//! Plugins: child processes that serve on their standard input and output.
+//!
+//! [`host`] starts one, and [`stdio`] serves in it. The plugin wraps its output in [`chunks`], so that the host can tell
+//! it from printed text.
+
+mod chunks;
+mod host;
+mod stdio;
