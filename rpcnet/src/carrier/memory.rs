@@ -175,7 +175,7 @@ impl Connection {
     }
 
     pub(super) fn send_buffer_bytes(&self) -> usize {
-        super::windows::STREAM_WINDOW_BYTES as usize
+        super::flow_control::STREAM_WINDOW_BYTES as usize
     }
 
     pub(super) fn widen_streams(&self) {}

@@ -32,6 +32,7 @@ mod byte_stream;
 mod counter;
 pub(crate) mod credit;
 mod errors;
+mod flow_control;
 pub(crate) mod frames;
 #[cfg(test)]
 pub(crate) mod memory;
@@ -52,10 +53,10 @@ pub(crate) mod tcp;
 pub(crate) mod tls;
 #[cfg(not(browser))]
 mod watchdog;
-mod windows;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
+pub(crate) use flow_control::{Windows, streams_withheld};
 pub(crate) use frames::FrameReceiver;
 pub(crate) use path::Path;
 #[cfg(not(browser))]
@@ -63,7 +64,6 @@ pub(crate) use ports::{ListeningSocket, Ports};
 pub(crate) use stream::{ReceiveStream, SendStream};
 #[cfg(tcp)]
 pub(crate) use tcp::connect_stream;
-pub(crate) use windows::{Windows, streams_withheld};
 
 use crate::{
     Carrier, RpcError,

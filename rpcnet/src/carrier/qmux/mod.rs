@@ -44,7 +44,7 @@ use super::{
     Connected, Path, Stream,
     byte_stream::Socket,
     errors::lost,
-    windows::{RESPONSE_STREAMS_MAX, STREAM_WINDOW_BYTES, Windows, response_streams_of_client},
+    flow_control::{RESPONSE_STREAMS_MAX, STREAM_WINDOW_BYTES, Windows, response_streams_of_client},
 };
 use crate::{Carrier, RpcError, config::ConnectionSettings, proto::CloseCode, sys::runtime::Instant, target::PeerKey};
 use driver::Driver;

@@ -30,8 +30,8 @@ use crate::{
     ClientConfig, ErrorKind, Executed, RpcError,
     carrier::{
         Connected,
+        flow_control::Windows,
         tls::{self, VerificationLog},
-        windows::Windows,
     },
     certificates::check_server_name,
     config::ClientSettings,

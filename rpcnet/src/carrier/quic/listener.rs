@@ -17,8 +17,9 @@ use super::{
 use crate::{
     RpcError, ServerConfig,
     carrier::{
-        Connected, tls,
-        windows::{Windows, response_streams_of_client},
+        Connected,
+        flow_control::{Windows, response_streams_of_client},
+        tls,
     },
     proto::ALPN,
     sys::port::{self, not_bound},

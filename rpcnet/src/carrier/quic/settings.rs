@@ -12,7 +12,7 @@ use crate::{
     RpcError,
     carrier::{
         Path,
-        windows::{RESPONSE_STREAMS_MAX, STREAM_WINDOW_BYTES, Windows},
+        flow_control::{RESPONSE_STREAMS_MAX, STREAM_WINDOW_BYTES, Windows},
     },
     config::ConnectionSettings,
 };

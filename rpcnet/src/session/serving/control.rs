@@ -93,7 +93,7 @@ pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send
                     ended = true;
                     lender = None;
                     if let Some(duplex) = session.duplex() {
-                        let _ = duplex.confirmed.set(());
+                        duplex.confirmed.set();
                     }
                 }
             },

@@ -177,10 +177,10 @@ impl Session {
         let Some(duplex) = self.duplex() else { return self.end_calls().await };
         let code = tokio::select! {
             code = self.end_calls() => code,
-            _ = duplex.confirmed.wait() => CloseCode::Done,
+            () = duplex.confirmed.wait() => CloseCode::Done,
         };
         self.share.is_closing.store(true, Ordering::Relaxed);
-        let _ = duplex.served.set(());
+        duplex.served.set();
         duplex.released.wait().await;
         code
     }

@@ -5,10 +5,8 @@
 
 use std::{convert::Infallible, future::pending};
 
-use tokio::sync::SetOnce;
-
 use super::Session;
-use crate::{ErrorKind, RpcError, call::CallerHandle, limits::Resource, proto::CloseCode};
+use crate::{ErrorKind, RpcError, call::CallerHandle, limits::Resource, proto::CloseCode, sys::Latch};
 
 /// The steps of a session whose end may make calls, too.
 pub(crate) struct Duplex {
@@ -16,13 +14,13 @@ pub(crate) struct Duplex {
     /// Whether this end has opened the connection, and so has chosen its peer.
     pub(super) has_dialed: bool,
     /// Set when the peer's hello has arrived.
-    pub(super) greeted: SetOnce<()>,
+    pub(super) greeted: Latch,
     /// Set when the peer has all its responses, and makes no more calls.
-    pub(super) confirmed: SetOnce<()>,
+    pub(super) confirmed: Latch,
     /// Set when this half is done.
-    pub(super) served: SetOnce<()>,
+    pub(super) served: Latch,
     /// Set when this end's calling half is done.
-    pub(super) released: SetOnce<()>,
+    pub(super) released: Latch,
 }
 
 impl Duplex {
@@ -72,7 +70,7 @@ impl Session {
                 life.wait_for(|| !life.has_callers() && accounts.total(Resource::Calls) == 0).await;
             }
             release.await;
-            let _ = duplex.released.set(());
+            duplex.released.set();
             pending().await
         };
         tokio::select! {

@@ -192,7 +192,7 @@ impl Session {
             let _ = origin.caller.set(duplex.caller.clone());
         }
         if let Some(duplex) = &self.duplex {
-            let _ = duplex.greeted.set(());
+            duplex.greeted.set();
         }
     }
 

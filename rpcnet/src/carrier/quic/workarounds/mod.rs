@@ -27,10 +27,10 @@
 //! | Chunks of any size are accepted | `poll_send` in `workarounds/stream.rs` | `behaviour::chunk_may_exceed_the_send_buffer` |
 //! | A buffer is freed only when all of it is acknowledged | `workarounds/sent_buffers.rs` | `behaviour::partly_acknowledged_buffer_is_not_freed` |
 //! | The final size of a reset can exceed the window | `lower_limits` in `workarounds/reassembly.rs`, `ReceiveStream::drop` in `workarounds/stream.rs`, and the delayed resets in `carrier/stream.rs` (`end_request`) and `session/serving/streaming.rs` | `behaviour::final_size_of_a_reset_exceeds_the_window` |
-//! | New streams are permitted only after a tenth of the limit has ended, and at most the limit per round trip | `streams_withheld` and `RESPONSE_STREAMS_MAX` in `../windows.rs` | `MAX_STREAMS_SYNC_FRACTION`, `new`, `on_timeout` in `transport/stream/controller/remote_initiated.rs` |
+//! | New streams are permitted only after a tenth of the limit has ended, and at most the limit per round trip | `streams_withheld` and `RESPONSE_STREAMS_MAX` in `../flow_control.rs` | `MAX_STREAMS_SYNC_FRACTION`, `new`, `on_timeout` in `transport/stream/controller/remote_initiated.rs` |
 //! | Windows are fixed before the handshake, and move after a tenth was read | `workarounds/first_windows.rs`, `lower_limits` in `workarounds/reassembly.rs` | `ReceiveStreamFlowController` in `transport/stream/receive_stream.rs` |
 //! | All streams of a connection have one size of send buffer | `workarounds/send_buffer.rs` | `max_send_buffer_size` in `transport/stream/manager.rs` |
-//! | Up to a tenth of a connection's window is not announced | `CONNECTION_WINDOW_BYTES` in `../windows.rs` | `new` in `transport/stream/incoming_connection_flow_controller.rs` |
+//! | Up to a tenth of a connection's window is not announced | `CONNECTION_WINDOW_BYTES` in `../flow_control.rs` | `new` in `transport/stream/incoming_connection_flow_controller.rs` |
 //!
 //! # Costs that a peer controls
 //!
