@@ -21,10 +21,15 @@ fn warning(settings: &ServerSettings, limit: u64) -> Option<String> {
     };
     let peak = budget.saturating_mul(factor);
     let [peak_mib, limit_mib, fitting_mib] = [peak, limit, limit / factor].map(|bytes| bytes / MIB);
+    // A budget must hold two messages.
+    let messages = match 2 * settings.limits.message_bytes_max as u64 > fitting_mib * MIB {
+        true => " and `with_max_message_size` to half of that",
+        false => "",
+    };
     (peak > limit).then(|| {
         format!(
             "the server may be killed under load: messages can take {peak_mib} MiB, but its cgroup has {limit_mib} MiB; \
-             lower {setting} to at most {fitting_mib} MiB, or raise the container's limit"
+             lower {setting} to at most {fitting_mib} MiB{messages}, or raise the container's limit"
         )
     })
 }
@@ -48,6 +53,8 @@ mod tests {
         let text = warning_for(ServerConfig::development(), 256).expect("too small");
         assert!(text.contains("`with_memory_budget` (RPCNET_SERVER_MEMORY_BUDGET) to at most 85 MiB"), "{text}");
         assert_eq!(warning_for(ServerConfig::development().with_memory_budget(85 << 20), 256), None);
+        let text = warning_for(ServerConfig::development().with_max_message_size(64 << 20), 256);
+        assert!(text.is_some_and(|text| text.contains("with_max_message_size")));
         let text = warning_for(ServerConfig::development().with_max_memory_for_messages(1 << 30), 512);
         assert!(text.is_some_and(|text| text.contains("with_max_memory_for_messages")));
     }

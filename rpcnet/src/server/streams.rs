@@ -217,6 +217,9 @@ fn assign(shared: &Arc<ServerShared>, accepted: Accepted, peer: RemoteEnd) {
         Accepted::Tcp { stream, uses_tls } => {
             // A health check needs the handshake to learn that the server drains. Clients are refused after it.
             let answers_checks = cfg!(feature = "websocket") && shared.life().is_draining();
+            // A full server is alive, and must not be restarted by its liveness probe.
+            #[cfg(feature = "websocket")]
+            let answers_checks = answers_checks || !uses_tls && shared.config.settings().listeners.web.is_for_probes;
             if (answers_checks || accounts.admits_connection(peer.key, peer.addr))
                 && let Some(slot) = accounts.admit_handshake(peer.key, peer.addr)
             {

@@ -53,3 +53,11 @@ async fn probes_need_no_client_certificate_and_get_no_calls() {
     let target = format!("ws://{}", open.probe_addr().expect("it is set"));
     assert!(Client::connect(target, ClientConfig::without_tls().build().expect("valid")).await.is_err());
 }
+
+#[tokio::test]
+async fn full_server_answers_its_liveness_probe() {
+    let server = echo_server(ServerConfig::development().with_max_connections(1).with_probe_addr("127.0.0.1:0")).await;
+    let config = ClientConfig::development().build().expect("valid");
+    let _client = Client::connect(server.local_addr(), config).await.expect("the only connection");
+    assert_eq!(status(server.probe_addr().expect("it is set"), "/livez").await, "200");
+}

@@ -47,7 +47,7 @@ fn load_server(input: &Input, default_addr: IpAndPort) -> Result<ServerConfigBui
     if settings.get("without_tls", Value::parse)? == Some(true) {
         // An image may set the address, and a platform can add variables but not remove them.
         let bind_addr = std::mem::replace(&mut builder.bind_addr, IpAndPort::loopback());
-        let addr = if settings.contains("bind_addr") { bind_addr } else { default_addr };
+        let addr = if bind_addr.parsed() == IpAndPort::loopback().parsed() { default_addr } else { bind_addr };
         #[cfg(feature = "websocket")]
         if !settings.contains("plaintext_websocket") && !settings.contains("unix_socket") {
             builder = builder.with_plaintext_websocket(addr);
@@ -117,6 +117,7 @@ mod tests {
     fn a_server_without_tls_has_one_listener_and_no_development_origins() -> Result<(), ConfigError> {
         for (variable, port) in [
             (("SERVER_IDLE_TIMEOUT", "1m"), Some(7443)),
+            (("SERVER_BIND_ADDR", "127.0.0.1:0"), Some(7443)),
             (("SERVER_PLAINTEXT_WEBSOCKET", "0.0.0.0:9"), Some(9)),
             (("SERVER_UNIX_SOCKET", "rpc.sock"), None),
         ] {

@@ -18,10 +18,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tokio::{
-    sync::SetOnce,
-    time::{sleep, timeout},
-};
+use tokio::time::{sleep, timeout};
 
 use super::{Session, response_queue::ResponseQueue};
 use crate::{
@@ -30,7 +27,7 @@ use crate::{
     lifecycle::Lifecycle,
     limits::Resource,
     proto::{CloseCode, LANES_MAX, ProtocolError},
-    sys::random::RepeatableMap,
+    sys::{Latch, random::RepeatableMap},
     timing::log_limit::LogLimit,
 };
 
@@ -47,7 +44,7 @@ pub(super) struct Drain {
     /// Whether the lanes must end. No calls are in flight then.
     pub(super) ends_lanes: AtomicBool,
     /// Set when the client should replace this connection, for example because of its age.
-    replaced: SetOnce<()>,
+    replaced: Latch,
 }
 
 /// A guard that registers a lane or a call with its own stream.
@@ -96,12 +93,12 @@ impl Session {
 
     /// Asks the client to use another connection.
     pub(crate) fn send_go_away(&self) {
-        let _ = self.drain.replaced.set(());
+        self.drain.replaced.set();
     }
 
     /// Returns whether the client is asked to use another connection.
     pub(super) fn is_going_away(&self) -> bool {
-        self.drain.replaced.initialized() || self.host.accounts.life.is_draining()
+        self.drain.replaced.is_set() || self.host.accounts.life.is_draining()
     }
 
     /// Waits until the client is asked to use another connection, although this server is not shutting down.
