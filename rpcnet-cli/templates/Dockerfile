@@ -15,7 +15,7 @@ COPY --from=skeleton /skeleton .
 # Docker caches this step. If the manifest needs further files, the next one builds the dependencies instead.
 RUN cargo build --release --bin server || true
 COPY . .
-RUN touch src/lib.rs src/bin/server.rs && cargo build --release --locked --bin server
+RUN touch src/lib.rs src/bin/server.rs && cargo build --release --bin server
 
 FROM debian:bookworm-slim
 WORKDIR /app

@@ -172,7 +172,8 @@ EXPOSE 7480/tcp",
         "kubernetes.yaml",
         "          env:\n",
         "          env:
-            # The page's port has no TLS. To publish it, follow README.md, and put an ingress in front of it.
+            # The page's port has no TLS. To publish it behind an ingress, replace all variables here with those in
+            # README.md, and give both probes a `tcpSocket` on that port.
             - { name: WEB_ADDR, value: \"127.0.0.1:7480\" }
 ",
     ),
