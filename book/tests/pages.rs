@@ -152,6 +152,7 @@ fn the_reference_and_the_example_have_the_same_settings() -> io::Result<()> {
 fn key(setting: &str) -> Option<String> {
     match setting.trim_end_matches('`') {
         "identity" | "membership_sync_client" | "failure_detector" | "observer" | "simulated_network" => None,
+        "unix_listener" | "tcp_listener" => None,
         name @ ("tag" | "trust_domain" | "client_trust_domain" | "websocket_header") => Some(format!("{name}s")),
         name => Some(name.to_owned()),
     }
