@@ -129,9 +129,10 @@ fn check(fault: Fault, call: impl AsyncFn(&Client) -> Option<String> + 'static) 
         assert!(cache_hits >= 50, "the worker gets {cache_hits} of about 300 calls of its other method");
 
         suspect.is_broken.store(false, Ordering::Relaxed);
-        let served = at_steady_rate(250, async || call(&client).await).await;
+        // A worker stays the least loaded one for dozens of calls, so a share shows only in hundreds.
+        let served = at_steady_rate(550, async || call(&client).await).await;
         let returned = served[150..].iter().filter(|worker| worker.as_deref() == Some(BROKEN)).count();
-        assert!(returned >= 15, "the worker gets {returned} of 100 calls after its recovery");
+        assert!(returned >= 60, "the worker gets {returned} of 400 calls after its recovery");
         Ok(())
     });
 }
