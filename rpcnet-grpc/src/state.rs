@@ -83,7 +83,8 @@ impl State {
     pub(crate) fn new(channel: &impl Channel, settings: Settings) -> Self {
         let server = LocalServer::of(channel);
         let drain = Drain::default();
-        let default_timeout = settings.default_timeout.or(server.as_ref().map(LocalServer::timeout_max));
+        let beyond_cap = server.as_ref().map(|server| server.timeout_max() + CAP_MARGIN);
+        let default_timeout = settings.default_timeout.or(beyond_cap);
         Self {
             memory: match settings.memory_bytes_max {
                 Some(bytes) => Budget::new(bytes),
@@ -99,6 +100,9 @@ impl State {
         }
     }
 }
+
+/// Lets the server end a call at its own cap, with an error that names the setting.
+const CAP_MARGIN: Duration = Duration::from_millis(100);
 
 /// The default memory for messages, and the number of requests of the maximum size that it holds at least.
 const MEMORY_BYTES: usize = 512 << 20;

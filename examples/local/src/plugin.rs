@@ -6,6 +6,7 @@ use rpcnet::{ClientConfig, Server, ServerConfig, Target};
 
 #[rpcnet::service]
 pub trait Shouting {
+    #[rpc(timeout = "24h")]
     async fn shout(&self, text: String) -> String;
 }
 

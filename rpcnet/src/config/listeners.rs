@@ -48,6 +48,10 @@ impl Listeners {
         self.has_tls() && !self.is_tcp_only && self.given_tcp.is_none()
     }
 
+    pub(super) fn given_tcp_addr(&self) -> Option<SocketAddr> {
+        self.given_tcp.as_ref()?.lock().as_ref()?.local_addr().ok()?.as_socket()
+    }
+
     /// Returns the listener that replaces `addr`, if the program has passed one.
     pub(crate) fn given(&self, addr: &ListenAddr) -> Option<&GivenListener> {
         match addr {

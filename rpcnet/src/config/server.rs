@@ -568,7 +568,7 @@ impl ServerConfigBuilder {
     }
 
     fn validate(mut self) -> Result<ServerConfig, ConfigError> {
-        let bind_addr = self.bind_addr.check()?;
+        let bind_addr = self.listeners.given_tcp_addr().map_or_else(|| self.bind_addr.check(), Ok)?;
         if self.development && !is_loopback(bind_addr.ip()) {
             let reason = format!(
                 "{bind_addr} is reachable from other machines, which `ServerConfig::development()` does not allow: bind \

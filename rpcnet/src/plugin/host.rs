@@ -20,7 +20,7 @@ use tokio::{
 };
 use tokio_util::io::StreamReader;
 
-use super::chunks;
+use super::{EXIT_TIME, chunks};
 use crate::{Target, target::StreamKind};
 
 impl Target {
@@ -32,8 +32,8 @@ impl Target {
     /// [`Server::connect`](crate::Server::connect), the plugin can call its host, too.
     ///
     /// When the plugin exits, its calls fail with the exit status, and the client is closed. Connect again to start
-    /// another process. When the client is closed or dropped, the plugin has a second to exit, and is then killed. It is
-    /// killed at once when the client's runtime ends.
+    /// another process. When the client is closed or dropped, the plugin has one or two seconds to exit, and is then
+    /// killed. It is killed at once when the client's runtime ends.
     ///
     /// ```no_run
     /// # #[rpcnet::service]
@@ -136,6 +136,3 @@ impl AsyncWrite for Input {
 
 /// How long the last output of a plugin may take to arrive after its exit status.
 const LAST_OUTPUT_TIME: Duration = Duration::from_millis(100);
-
-/// How long the exit status of a plugin may take to arrive after the end of its output.
-const EXIT_TIME: Duration = Duration::from_millis(500);

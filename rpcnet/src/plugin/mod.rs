@@ -6,3 +6,8 @@
 mod chunks;
 mod host;
 mod stdio;
+
+use std::time::Duration;
+
+/// How long a plugin that is ending may take until it has an exit status.
+const EXIT_TIME: Duration = Duration::from_millis(500);

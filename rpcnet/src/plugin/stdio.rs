@@ -15,8 +15,11 @@ use tokio::{
     sync::oneshot,
 };
 
-use super::chunks::{self, DATA_BYTES_MAX};
-use crate::{ErrorKind, Executed, RpcError, Server};
+use super::{
+    EXIT_TIME,
+    chunks::{self, DATA_BYTES_MAX},
+};
+use crate::{ErrorKind, Executed, RpcError, Server, sys::Latch};
 
 impl Server {
     /// Serves the host that has started this program as a [plugin](crate::Target::plugin), until the host closes the
@@ -51,10 +54,11 @@ impl Server {
         self.serve_local_stream(served, None)?;
         let (from_server, to_server) = tokio::io::split(pipes);
         let (writing, has_written) = oneshot::channel::<()>();
+        let server_dropped = self.dropped();
         spawn("rpcnet-stdin", move |runtime| read_stdin(to_server, &runtime))?;
         spawn("rpcnet-stdout", move |runtime| {
             // The host is gone if this fails.
-            let _ = write_stdout(from_server, &runtime);
+            let _ = write_stdout(from_server, &server_dropped, &runtime);
             drop(writing);
         })?;
         let _ = has_written.await;
@@ -95,9 +99,13 @@ fn read_stdin(mut server: impl AsyncWrite + Unpin, runtime: &Handle) {
 }
 
 /// Writes the server's output, until it has closed the connection.
-fn write_stdout(mut server: impl AsyncRead + Unpin, runtime: &Handle) -> io::Result<()> {
+fn write_stdout(mut server: impl AsyncRead + Unpin, server_dropped: &Latch, runtime: &Handle) -> io::Result<()> {
     let mut buffer = vec![0; DATA_BYTES_MAX];
     while let length @ 1.. = runtime.block_on(server.read(&mut buffer))? {
+        if server_dropped.is_set() {
+            // `main` has probably failed. Its exit status tells the host more than the server's last responses.
+            thread::sleep(EXIT_TIME);
+        }
         // The lock keeps `println!` out of the chunk.
         let mut stdout = io::stdout().lock();
         stdout.write_all(&chunks::wrap(&buffer[..length]))?;

@@ -107,6 +107,7 @@ impl ServerBuilder {
             hooks: Hooks::default(),
             started_at: Instant::now(),
             handed_over,
+            dropped: Arc::default(),
             io_runtimes: Default::default(),
             #[cfg(feature = "tcp")]
             rescuers: Default::default(),

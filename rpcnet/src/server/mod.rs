@@ -57,6 +57,8 @@ pub(crate) struct ServerShared {
     pub(crate) started_at: Instant,
     /// Whether another process has taken over the port.
     handed_over: watch::Sender<bool>,
+    /// Set when the [`Server`] is dropped.
+    dropped: Arc<Latch>,
     io_runtimes: io::IoRuntimes,
     #[cfg(feature = "tcp")]
     rescuers: crate::sys::PerRuntime<crate::carrier::qmux::Rescuer>,
@@ -184,6 +186,11 @@ impl Server {
         let _ = self.shared.handed_over.subscribe().wait_for(|is_handed_over| *is_handed_over).await;
     }
 
+    #[cfg(feature = "plugin")]
+    pub(crate) fn dropped(&self) -> Arc<Latch> {
+        Arc::clone(&self.shared.dropped)
+    }
+
     /// Returns the number of calls in flight. Calls that complete at their first poll are not counted.
     pub fn calls_in_flight(&self) -> usize {
         self.shared.calls_in_flight()
@@ -192,6 +199,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
+        self.shared.dropped.set();
         self.shared.life().stop();
         // Removes all hooks. If a hook refers to the shared state that owns it, neither would be freed otherwise.
         let Some(hooks) = self.shared.hooks.take_stop_hooks() else { return };

@@ -14,9 +14,19 @@ use tokio::net::{UnixListener, UnixStream};
 use super::sockets::BACKLOG;
 use access::Access;
 
-/// Listens on `path`. Replaces a socket file on which no process listens any more, and no other file. The new file
-/// gets the owner and the group of the replaced one, and its permissions unless there is a `mode`.
-pub(crate) fn listen(path: &Path, mode: Option<u32>) -> io::Result<Socket> {
+/// Listens on `path`, with the socket that another process has handed over if there is one.
+pub(crate) fn listen(path: &Path, mode: Option<u32>, inherited: Option<Socket>) -> io::Result<Socket> {
+    let socket = inherited.map_or_else(|| bind(path), Ok)?;
+    if let Some(mode) = mode {
+        access::set_mode(path, mode)?;
+    }
+    socket.listen(BACKLOG)?;
+    Ok(socket)
+}
+
+/// Replaces a socket file on which no process listens any more, and no other file. The new file gets the owner, the
+/// group and the permissions of the replaced one.
+fn bind(path: &Path) -> io::Result<Socket> {
     let addr = SockAddr::unix(path)?;
     let replaced = Access::of(path);
     if let Ok(file) = fs::symlink_metadata(path) {
@@ -38,10 +48,6 @@ pub(crate) fn listen(path: &Path, mode: Option<u32>) -> io::Result<Socket> {
         let path = path.display();
         tracing::warn!(%error, %path, "cannot keep the owner and permissions of the socket file; set them again");
     }
-    if let Some(mode) = mode {
-        access::set_mode(path, mode)?;
-    }
-    socket.listen(BACKLOG)?;
     Ok(socket)
 }
 

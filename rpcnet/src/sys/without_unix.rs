@@ -5,7 +5,7 @@ use std::{io, path::Path};
 use socket2::Socket;
 use tokio::io::Empty;
 
-pub(crate) fn listen(_: &Path, _: Option<u32>) -> io::Result<Socket> {
+pub(crate) fn listen(_: &Path, _: Option<u32>, _: Option<Socket>) -> io::Result<Socket> {
     unsupported()
 }
 

@@ -68,6 +68,7 @@ pub(crate) enum StreamKind {
     Remote,
     Local,
     /// A process that each connection starts anew.
+    #[cfg_attr(not(feature = "plugin"), allow(dead_code))]
     Plugin,
 }
 

@@ -43,6 +43,15 @@ fn decimal_mode_and_tcp_listener_without_tls_are_refused() {
     assert!(error.to_string().starts_with("with_tcp_listener"), "{error}");
 }
 
+#[test]
+fn development_mode_refuses_a_given_listener_for_other_machines() {
+    // The socket does not listen, so nothing can reach it.
+    let socket = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).expect("a socket");
+    socket.bind(&std::net::SocketAddr::from(([0, 0, 0, 0], 0)).into()).expect("a free port");
+    let error = ServerConfig::development().with_tcp_listener(socket.into()).build().expect_err("it is public");
+    assert!(error.to_string().contains("is reachable from other machines"), "{error}");
+}
+
 #[cfg(unix)]
 mod unix {
     use std::{

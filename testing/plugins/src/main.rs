@@ -46,6 +46,10 @@ impl Plugin for Handler {
         process::exit(code)
     }
 
+    async fn freeze(&self) {
+        std::mem::forget(io::stdout().lock());
+    }
+
     async fn panic_in_main(&self) {
         PANIC.notify_one();
         pending().await

@@ -10,6 +10,8 @@ pub trait Plugin {
     /// With `leaves_child`, another process keeps the standard output open.
     #[rpc(idempotent, timeout = "1h")]
     async fn exit(&self, code: i32, leaves_child: bool);
+    /// Keeps the plugin from writing anything.
+    async fn freeze(&self);
     /// Makes `main` panic.
     #[rpc(timeout = "1h")]
     async fn panic_in_main(&self);

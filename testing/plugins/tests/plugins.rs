@@ -40,8 +40,7 @@ async fn last_words(errors: PipeReader) -> String {
     soon(spawn_blocking(|| io::read_to_string(errors))).await.expect("no panic").expect("text")
 }
 
-#[tokio::test]
-async fn calls_work_in_both_directions() {
+async fn serving_host() -> Server {
     struct Editor;
     impl Host for Editor {
         async fn name(&self) -> String {
@@ -49,7 +48,12 @@ async fn calls_work_in_both_directions() {
         }
     }
     let host = Server::builder(ServerConfig::without_tls().build().expect("valid")).service(HostServer::new(Editor));
-    let host = host.start().await.expect("a server");
+    host.start().await.expect("a server")
+}
+
+#[tokio::test]
+async fn calls_work_in_both_directions() {
+    let host = serving_host().await;
     let (command, errors) = command("");
     let plugin = PluginClient::new(host.connect(Target::plugin(command), config()).await.expect("a plugin"));
     assert_eq!(plugin.ask_host().await.expect("a response").as_deref(), Some("editor"));
@@ -75,7 +79,8 @@ async fn crash_fails_calls_with_the_exit_status_and_restarts_nothing() {
 #[tokio::test]
 async fn plugin_exits_after_a_panic_in_main() {
     let (plugin, errors) = start("").await;
-    soon(plugin.panic_in_main()).await.expect_err("it has exited");
+    let error = soon(plugin.panic_in_main()).await.expect_err("it has exited");
+    assert!(error.to_string().ends_with(": 101)"), "{error}");
     assert!(last_words(errors).await.contains("as requested"));
 }
 
@@ -120,6 +125,16 @@ async fn dropped_client_leaves_no_process() {
         drop(plugin);
         last_words(errors).await;
     }
+}
+
+#[tokio::test]
+async fn serving_host_leaves_no_plugin_that_hangs() {
+    let host = serving_host().await;
+    let (command, errors) = command("");
+    let plugin = PluginClient::new(host.connect(Target::plugin(command), config()).await.expect("a plugin"));
+    plugin.with_timeout(Duration::from_secs(1)).freeze().await.expect_err("it never responds");
+    drop(plugin);
+    last_words(errors).await;
 }
 
 #[test]

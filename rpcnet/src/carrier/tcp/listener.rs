@@ -35,16 +35,16 @@ pub(crate) fn bind(
         _ => sockets::ip_addr(socket)
             .is_some_and(|old| old.ip() == ip_addr.ip() && [0, old.port()].contains(&ip_addr.port())),
     };
-    if let Some(index) = inherited.iter().position(|old| old.kind == kind && is_same(&old.socket)) {
-        return Ok(inherited.swap_remove(index));
-    }
-    let socket = match addr {
-        ListenAddr::Unix(path) => unix::listen(path, settings.unix_socket_mode).map_err(|error| {
+    let old = inherited.iter().position(|old| old.kind == kind && is_same(&old.socket));
+    let old = old.map(|index| inherited.swap_remove(index).socket);
+    let socket = match (addr, old) {
+        (ListenAddr::Unix(path), old) => unix::listen(path, settings.unix_socket_mode, old).map_err(|error| {
             let message =
                 format!("cannot listen on the Unix socket {}: {error}", crate::input::files::socket_name(path));
             RpcError::new(ErrorKind::Io, Executed::No, message).with_io_kind(error.kind())
         }),
-        _ => sockets::listen(ip_addr).map_err(|error| not_bound(format_args!("{ip_addr} (TCP)"), error)),
+        (_, Some(old)) => Ok(old),
+        (_, None) => sockets::listen(ip_addr).map_err(|error| not_bound(format_args!("{ip_addr} (TCP)"), error)),
     };
     Ok(ListeningSocket { kind, socket: socket? })
 }

@@ -273,6 +273,11 @@ impl ManagedConnection {
         self.failure.send_replace(Some(failure));
     }
 
+    pub(super) async fn closed(&self) {
+        // This cannot fail, because the sender lives as long as `self`.
+        let _ = self.status.subscribe().wait_for(|status| matches!(status, Status::Closed(_))).await;
+    }
+
     /// Changes the status, unless it is [`Status::Closed`].
     pub(in crate::client) fn set(&self, next: Status) {
         if let Status::Ready(connection) = &next {

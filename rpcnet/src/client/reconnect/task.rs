@@ -52,7 +52,8 @@ impl ReconnectTask {
         Self { managed, target, config, services, attempts, attempted_at: Instant::now(), local_port: None }
     }
 
-    /// Runs until the client is dropped or closed, which aborts the task, or until the server of its services stops.
+    /// Runs until the client is dropped or closed, which aborts the task, or until the server of its services stops or
+    /// its plugin ends.
     pub(in crate::client) async fn run(mut self, first: FirstConnection) {
         let first = match first {
             FirstConnection::Open(established) => Some(established),
@@ -73,9 +74,13 @@ impl ReconnectTask {
                 None => std::future::pending().await,
             }
         };
+        let managed = Arc::clone(&self.managed);
+        let is_plugin = self.target.is_plugin();
         let reason = tokio::select! {
             never = keep_connected(&mut self, machine, first) => match never {},
             reason = stopped => reason,
+            // This releases the plugin's command, with the pipes that it was given.
+            () = managed.closed(), if is_plugin => return,
         };
         self.managed.set(Status::Closed(reason));
     }
@@ -165,6 +170,9 @@ impl Owner for &mut ReconnectTask {
                 if let Some(services) = &self.services {
                     services.serve(&connection);
                 }
+                if self.target.is_plugin() {
+                    connection.limit_calls_after_drop(PLUGIN_CALLS_TIME);
+                }
             }
             Change::Silent(connection) => {
                 self.log_change("the server is silent");
@@ -184,6 +192,9 @@ impl Owner for &mut ReconnectTask {
         }
     }
 }
+
+/// How long a plugin may go on calling a host that has dropped its client. One that hangs must not stay forever.
+const PLUGIN_CALLS_TIME: Duration = Duration::from_secs(1);
 
 /// Limits the log lines of all clients together, because all connections to a server are lost at the same time.
 static LOG: LogLimit = LogLimit::new();

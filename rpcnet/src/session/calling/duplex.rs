@@ -3,7 +3,7 @@
 //! The calls of a handler to its own caller are *callbacks*. They never wait for a permit, because the calls that hold
 //! all permits may be waiting for them. So that they rarely find none, other calls leave a reserve.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use futures::FutureExt;
 
@@ -12,7 +12,10 @@ use crate::{
     Context, ErrorKind, Executed, PeerIdentity, RpcError,
     call::{ByteBudget, ClientMemory},
     carrier::{Connected, SendStream},
+    proto::CloseCode,
     sys::runtime::{Runtime, unconstrained},
+    sys::runtime::{sleep, spawn},
+    target::Link,
 };
 
 /// The directions in which a connection carries calls.
@@ -58,6 +61,19 @@ impl Connection {
             permits.close();
             dropped.wait().await;
         }
+    }
+
+    /// Gives the peer only `time` to end its own calls once the last reference is dropped.
+    pub(crate) fn limit_calls_after_drop(&self, time: Duration) {
+        let dropped = Arc::clone(&self.dropped);
+        let carrier = Arc::downgrade(&self.shared.carrier);
+        spawn(async move {
+            dropped.wait().await;
+            sleep(time).await;
+            if let Some(carrier) = carrier.upgrade() {
+                carrier.close(CloseCode::Done);
+            }
+        });
     }
 
     /// Returns whether the current task makes a callback.
