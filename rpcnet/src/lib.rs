@@ -300,7 +300,7 @@ pub use target::Target;
 pub use self::{blocking::*, channels::*, errors::*, models::*, services::*, streaming::*, transport::*};
 #[cfg(not(browser))]
 #[doc(hidden)]
-pub use monitoring::{ConnectionLoad, NotReady, ServerLoad, ServerMonitor};
+pub use server::{ConnectionLoad, NotReady, ServerLoad, ServerMonitor};
 
 /// The arguments and results of [blocking clients](macro@service#blocking-clients).
 pub mod blocking {
