@@ -253,6 +253,7 @@ fn expand<'a>(code: &'a str, mut prefix: ItemPath, paths: &mut Vec<ItemPath>) ->
     let (name, rest) = code.split_at(code.find(|c: char| !c.is_alphanumeric() && c != '_').unwrap_or(code.len()));
     match name {
         "super" => drop(prefix.pop()),
+        "crate" => prefix.clear(),
         "self" | "" => {}
         name => prefix.push(name.to_owned()),
     }
