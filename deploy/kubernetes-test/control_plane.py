@@ -35,14 +35,18 @@ COREFILE = f""".:53 {{
 """
 
 COMPONENTS = [
-    "kube-controller-manager --kubeconfig=admin.conf --secure-port=0 --leader-elect=false --root-ca-file=cert.pem"
-    " --service-account-private-key-file=key.pem --controllers=*,-node-lifecycle-controller"
-    " --flex-volume-plugin-dir=plugins",
+    (
+        "kube-controller-manager --kubeconfig=admin.conf --secure-port=0 --leader-elect=false --root-ca-file=cert.pem"
+        " --service-account-private-key-file=key.pem --controllers=*,-node-lifecycle-controller"
+        " --flex-volume-plugin-dir=plugins"
+    ),
     "kube-scheduler --kubeconfig=admin.conf --secure-port=0 --leader-elect=false",
     # Zero leaves the kernel's settings unchanged.
-    "kube-proxy --kubeconfig=admin.conf --hostname-override=node --proxy-mode=nftables --cluster-cidr=10.244.0.0/16"
-    " --conntrack-max-per-core=0 --conntrack-tcp-timeout-established=0 --conntrack-tcp-timeout-close-wait=0"
-    " --oom-score-adj=0",
+    (
+        "kube-proxy --kubeconfig=admin.conf --hostname-override=node --proxy-mode=nftables --cluster-cidr=10.244.0.0/16"
+        " --conntrack-max-per-core=0 --conntrack-tcp-timeout-established=0 --conntrack-tcp-timeout-close-wait=0"
+        " --oom-score-adj=0"
+    ),
     "coredns -conf Corefile",
 ]
 
