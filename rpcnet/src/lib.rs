@@ -295,10 +295,13 @@ pub use server::{Server, ServerBuilder, ShutdownOutcome};
 pub use service::Service;
 pub use target::Target;
 
-// The items of these modules also have a path at the root, which programs and generated code use.
+// The items of these modules keep their released paths at the root, which generated code uses too. rustc does not warn
+// about the use of a deprecated re-export.
+#[deprecated(note = "use the path in the item's module")]
 #[doc(hidden)]
 pub use self::{blocking::*, channels::*, errors::*, models::*, services::*, streaming::*, transport::*};
 #[cfg(not(browser))]
+#[deprecated(note = "use the path in `monitoring`")]
 #[doc(hidden)]
 pub use server::{ConnectionLoad, NotReady, ServerLoad, ServerMonitor};
 
