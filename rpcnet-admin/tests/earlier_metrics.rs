@@ -1,5 +1,7 @@
 //! A process has one recorder, so this test is a program of its own.
 
+#![cfg(feature = "metrics-0-24")]
+
 use std::error::Error;
 
 use rpcnet_admin::{Admin, Metrics};
