@@ -81,6 +81,24 @@ async fn a_full_server_is_alive() -> TestResult {
     check(&[&server.local_addr().to_string()], 0, r#"{"status":"full"}"#)
 }
 
+#[test]
+fn a_dead_server_behind_a_proxy_is_not_alive() -> TestResult {
+    use std::io::{BufRead, BufReader, Write};
+    for (status, code, text) in [(502, 1, "502"), (504, 1, "504"), (521, 1, "521"), (429, 1, "429"), (503, 0, "alive")]
+    {
+        let proxy = std::net::TcpListener::bind("127.0.0.1:0")?;
+        let url = format!("ws://{}", proxy.local_addr()?);
+        std::thread::spawn(move || {
+            for mut client in proxy.incoming().flatten() {
+                BufReader::new(&client).lines().map_while(Result::ok).find(String::is_empty);
+                _ = write!(client, "HTTP/1.1 {status} Failure\r\ncontent-length: 0\r\n\r\n");
+            }
+        });
+        check(&[&url], code, text)?;
+    }
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn fails_if_no_server_responds_in_time() -> TestResult {
     // This socket receives packets, but never replies.
