@@ -84,8 +84,7 @@ async fn a_full_server_is_alive() -> TestResult {
 #[test]
 fn a_dead_server_behind_a_proxy_is_not_alive() -> TestResult {
     use std::io::{BufRead, BufReader, Write};
-    for (status, code, text) in [(502, 1, "502"), (504, 1, "504"), (521, 1, "521"), (429, 1, "429"), (503, 0, "alive")]
-    {
+    for (status, code, text) in [(502, 1, "502"), (504, 1, "504"), (521, 1, "521"), (429, 1, "429"), (503, 0, "full")] {
         let proxy = std::net::TcpListener::bind("127.0.0.1:0")?;
         let url = format!("ws://{}", proxy.local_addr()?);
         std::thread::spawn(move || {
