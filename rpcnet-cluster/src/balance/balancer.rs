@@ -96,8 +96,10 @@ impl<'a> PickRequest<'a> {
         PickRequest { shunned, ..self }
     }
 
+    #[inline]
     pub(crate) fn shuns(&self, key: u64) -> bool {
-        self.shunned.contains(&key)
+        // Most lists are empty, and a search prepares for long ones.
+        !self.shunned.is_empty() && self.shunned.contains(&key)
     }
 
     /// Returns whether the call has already tried this worker, or the worker can't serve it.

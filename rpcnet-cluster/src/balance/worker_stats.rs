@@ -367,6 +367,7 @@ impl WorkerStats {
 
     /// Counts each recent failure like a call in flight. So an unreliable worker gets calls only while the others are
     /// busy, and the failures of one caller add at most a few calls to their queues.
+    #[inline]
     fn own_load_with_failures(&self, now: Time) -> f32 {
         self.own_load(now) + self.breaker.recent_failures(now)
     }

@@ -77,6 +77,7 @@ impl<C: Channel> Caller<C> {
     }
 
     /// Calls a unary method.
+    #[inline] // Otherwise, the future is copied twice, which takes 1% of a small call's instructions.
     pub fn unary<S, const METHOD: usize>(
         &self,
         arguments: ArgumentsOf<S, METHOD>,
