@@ -192,6 +192,7 @@ impl Candidates {
     }
 
     /// Like [`Self::is_eligible`], for the worker at `index`.
+    #[inline]
     pub(crate) fn admits(&self, index: usize, request: &PickRequest<'_>) -> bool {
         let candidate = &self.entries[index];
         candidate.is_accepted(&self.pool_health, request.now)
