@@ -101,10 +101,11 @@ fn read_stdin(mut server: impl AsyncWrite + Unpin, runtime: &Handle) {
 /// Writes the server's output, until it has closed the connection.
 fn write_stdout(mut server: impl AsyncRead + Unpin, server_dropped: &Latch, runtime: &Handle) -> io::Result<()> {
     let mut buffer = vec![0; DATA_BYTES_MAX];
+    let mut exit_time = Some(EXIT_TIME);
     while let length @ 1.. = runtime.block_on(server.read(&mut buffer))? {
-        if server_dropped.is_set() {
+        if let Some(time) = exit_time.take_if(|_| server_dropped.is_set()) {
             // `main` has probably failed. Its exit status tells the host more than the server's last responses.
-            thread::sleep(EXIT_TIME);
+            thread::sleep(time);
         }
         // The lock keeps `println!` out of the chunk.
         let mut stdout = io::stdout().lock();
