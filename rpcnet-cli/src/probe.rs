@@ -59,7 +59,9 @@ impl Probe {
         let connection = match self.connection.connect().await {
             // Only a running server refuses connections. If an orchestrator stopped it, its clients would overload the
             // others.
-            Err(error) if !self.ready && is_refusal_of_full_server(&error.to_string()) => return Ok(Status::Full),
+            Err(error) if !self.ready && error.to_string().contains("at its limit of connections") => {
+                return Ok(Status::Full);
+            }
             connected => connected?,
         };
         let timeout = connection.timeout();
@@ -88,12 +90,6 @@ impl Probe {
             Err(error) => Err(explain(error)),
         }
     }
-}
-
-/// Over HTTP, a full server answers 503. Other statuses come from a proxy, which also answers for a dead server.
-fn is_refusal_of_full_server(error: &str) -> bool {
-    let is_from_proxy = error.contains("HTTP status") && !error.contains("HTTP status 503");
-    error.contains("at its limit of connections") && !is_from_proxy
 }
 
 fn explain<E: fmt::Debug + 'static>(error: CallError<E>) -> Box<dyn Error> {

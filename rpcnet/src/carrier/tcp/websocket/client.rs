@@ -139,7 +139,8 @@ fn check_upgrade(status: StatusCode, headers: &HeaderMap, key: &str) -> Result<(
             "the server or its proxy does not permit this client; its log has the reason"
         }
         StatusCode::NOT_FOUND => "check the path; a proxy may also have no route while the server restarts",
-        _ if may_pass(status) => "the server is unavailable, at its limit of connections, or shutting down",
+        StatusCode::SERVICE_UNAVAILABLE => "the server is unavailable, at its limit of connections, or shutting down",
+        _ if may_pass(status) => "the server is unavailable or has failed; its log or its proxy's has the reason",
         _ => "check the path, and that proxies pass on the headers `Upgrade` and `Connection`",
     };
     Err(http_failure("the WebSocket upgrade", status, advice))
