@@ -205,11 +205,13 @@ class Kubelet:
     def __init__(self, images: dict[str, Image]) -> None:
         self.images = images
         self.pods: dict[str, Pod] = {}
+        self.known_until = 0.0  # `pods` has all changes of the API server before this time.
         threading.Thread(target=self.follow, daemon=True).start()
 
     def follow(self) -> None:
         numbers = itertools.count(2)
         while True:
+            asked_at = time.time()
             listed = {pod["metadata"]["uid"]: pod for pod in api("pods?fieldSelector=spec.nodeName=node")["items"]}
             for uid, manifest in listed.items():
                 if uid not in self.pods:
@@ -219,6 +221,7 @@ class Kubelet:
                 self.pods[uid].manifest = manifest
             for uid, pod in self.pods.items():
                 pod.is_deleted = uid not in listed
+            self.known_until = asked_at
             time.sleep(STEP_SECONDS)
 
     def pods_of(self, namespace: str, deployment: str) -> list[Pod]:
