@@ -9,7 +9,7 @@ use std::{
     task::{self, Poll},
 };
 
-use crate::limits::{MemoryReservation, Rank, ResponseSize, Share, Until, Use, WhenFull};
+use crate::limits::{MemoryReservation, Rank, ResponseSize, Share, Until, Use, WhenFull, memory_on_lane};
 
 /// The memory for the response of one call.
 #[derive(Default)]
@@ -73,6 +73,12 @@ impl ResponseMemory {
         let is_for_start = rank != Rank::Running;
         let new = || Box::new(Reserved { memory: MemoryReservation::new(share, Until::Responded), is_for_start });
         let reserved = self.0.get_or_insert_with(new);
+        let bytes = match share.limits().when_full() {
+            // With less than the responses will take, a burst of them would exceed the budget, and be discarded.
+            WhenFull::Wait => memory_on_lane(bytes),
+            // More than the response's size might never fit into the maximum that the user has set.
+            WhenFull::Refuse => bytes,
+        };
         reserved.memory.poll_acquire(Use::of_response(bytes), bytes.max(1), rank, cx)
     }
 

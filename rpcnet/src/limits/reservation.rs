@@ -152,6 +152,19 @@ impl MemoryReservation {
         }
     }
 
+    /// Takes over the bytes of another reservation of the connection. No other thread sees them twice, or as free.
+    #[inline]
+    pub(crate) fn take_over(&mut self, usage: Use, other: &mut Self) {
+        let Some(replaced) = other.holding.take() else { return };
+        let bytes = self.bytes + other.bytes;
+        self.with_holding(|ledger, holding| {
+            ledger.set(holding, usage, bytes);
+            ledger.remove(replaced);
+        });
+        other.set_bytes(0);
+        self.set_bytes(bytes);
+    }
+
     /// Waits until an empty reservation has `bytes`. It keeps its place in the line until it is released.
     pub(crate) fn poll_acquire(&mut self, usage: Use, bytes: usize, rank: Rank, cx: &task::Context<'_>) -> Poll<()> {
         if self.bytes > 0 {

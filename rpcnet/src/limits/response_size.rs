@@ -6,6 +6,7 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use super::SMALL_MESSAGE_BYTES;
+use crate::proto::LANE_MESSAGE_BYTES_MAX;
 
 /// The size of a method's largest recent response, or item of a stream.
 ///
@@ -44,6 +45,13 @@ impl ResponseSize {
             self.is_late.store(is_late, Ordering::Relaxed);
         }
     }
+}
+
+/// Returns the memory for a response of `bytes` to a call on a lane. A response that fits on the lane is copied into a
+/// shared buffer, which doubles its size when it is full.
+#[inline]
+pub(crate) fn memory_on_lane(bytes: usize) -> usize {
+    if bytes <= LANE_MESSAGE_BYTES_MAX { 2 * bytes } else { bytes }
 }
 
 /// Returns the new expected size after a response of `bytes` bytes.

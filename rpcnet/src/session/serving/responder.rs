@@ -13,7 +13,7 @@ use crate::{
     Context, ErrorKind, RpcError,
     carrier::SendStream,
     dispatch::ReplyFuture,
-    limits::{CallCharge, MemoryReservation, Refusal, STREAM_BYTES, Until},
+    limits::{CallCharge, MemoryReservation, Refusal, STREAM_BYTES, Until, memory_on_lane},
     proto::{Compression, LANE_MESSAGE_BYTES_MAX, Status, response_stream_head},
     service::Reply,
 };
@@ -67,8 +67,7 @@ impl Responder {
         let bytes = reply.message.as_slice().len();
         let is_large = bytes > LANE_MESSAGE_BYTES_MAX;
         if let Some(permit) = &mut self.permit {
-            // On a lane, the response is copied into a shared buffer, which doubles its size when it is full.
-            reply = reserve_reply(permit, reserved, if is_large { bytes } else { 2 * bytes }, reply);
+            reply = reserve_reply(permit, reserved, memory_on_lane(bytes), reply);
             if !is_large {
                 permit.memory.set_until(Until::Transferred);
             }

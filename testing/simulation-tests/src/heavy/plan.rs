@@ -127,6 +127,23 @@ impl Plan {
         let writer = Burst { start, calls: 1, kind: Kind::Chat, items: 170, reader: Reader::WritesFirst, ..downloads };
         Self { seed: 0, route: Route::Direct, scale, clients: 1, addresses: 1, bursts: vec![downloads, writer] }
     }
+
+    /// Returns a plan in which three budgets of responses on lanes are ready `delay` after their calls. The server
+    /// knows their size from an earlier call.
+    pub fn broadcast_on_lanes(clients: usize, delay: Duration) -> Self {
+        let earlier = Burst {
+            start: Duration::ZERO,
+            calls: 1,
+            kind: Kind::Get,
+            items: 1,
+            item_bytes: 60_000,
+            reader: Reader::Fast,
+            broadcast: Duration::ZERO,
+        };
+        let start = Duration::from_secs(2);
+        let bursts = vec![Burst { start, calls: 400, broadcast: start + delay, ..earlier }, earlier];
+        Self { seed: 0, route: Route::Direct, scale: Scale::Small, clients, addresses: 1, bursts }
+    }
 }
 
 impl Scale {

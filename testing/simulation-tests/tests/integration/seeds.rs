@@ -14,6 +14,7 @@ use std::{
         atomic::{AtomicUsize, Ordering},
     },
     thread,
+    time::Duration,
 };
 
 use rpcnet::Executed;
@@ -93,6 +94,16 @@ fn requests_of_handlers_whose_responses_are_not_read_block_no_other_call() {
 #[test]
 fn caller_that_writes_first_continues_after_a_shortage() {
     check([0], |_| heavy::run(&heavy::Plan::writer_in_a_passing_shortage()));
+}
+
+#[test]
+fn long_polls_on_lanes_get_their_responses_within_the_budget() {
+    check([0], |_| heavy::run(&heavy::Plan::broadcast_on_lanes(1, Duration::from_secs(5))));
+}
+
+#[test]
+fn prompt_handlers_on_lanes_respond_together_within_the_budget() {
+    check([0], |_| heavy::run(&heavy::Plan::broadcast_on_lanes(10, Duration::from_millis(300))));
 }
 
 /// Runs the seeds on all cores, and panics if a guarantee was violated. Returns the results of the calls.

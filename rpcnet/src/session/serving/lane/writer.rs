@@ -92,13 +92,16 @@ impl<'a> Writer<'a> {
         reply.head(call_id).put(self.out.end(), message);
     }
 
-    /// Moves the responses and permits of calls to the batch.
+    /// Moves the responses and permits of calls to the batch. Their memory stays reserved until they are acknowledged.
     pub(super) fn put_completed(&mut self, completed: &mut CompletedCalls) {
         if !completed.frames.is_empty() {
             self.out.end().extend_from_slice(&completed.frames);
             completed.frames.clear();
         }
         self.message_bytes += mem::take(&mut completed.message_bytes);
+        for permit in &mut completed.permits {
+            self.reservation.take_over(Use::SmallResponse, &mut permit.memory);
+        }
         self.permits.append(&mut completed.permits);
         if self.load_report == LoadReport::Sent && !completed.call_ids.is_empty() {
             self.load_report = LoadReport::Due;
@@ -170,10 +173,6 @@ impl<'a> Writer<'a> {
     fn note_in_transit(&mut self, bytes: usize) {
         let acknowledged = self.in_transit.saturating_sub(bytes);
         self.reservation.record_progress(acknowledged);
-        if self.session.share.accounts.memory.is_short() {
-            // The responses that wait behind the acknowledged ones have not stalled either.
-            self.permits.iter().for_each(|permit| permit.memory.record_progress(acknowledged));
-        }
         self.in_transit = bytes;
         let held = self.sent.held(bytes + self.unsent.len());
         self.reservation.force(Use::SmallResponse, if held < self.session.uncounted_bytes_max() { 0 } else { held });
