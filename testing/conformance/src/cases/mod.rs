@@ -1,6 +1,7 @@
 //! The cases of the role `client`. Each one opens its own connections.
 
 mod calls;
+#[cfg(not(target_family = "wasm"))]
 pub(crate) mod flow;
 mod lifetime;
 mod messages;
