@@ -9,7 +9,7 @@ use std::{
     task::{self, Poll},
 };
 
-use crate::limits::{MemoryReservation, Rank, ResponseSize, Share, Until, Use, WhenFull, memory_on_lane};
+use crate::limits::{MemoryReservation, Rank, ResponseSize, Share, Until, Use, WhenFull, memory_for_at_most};
 
 /// The memory for the response of one call.
 #[derive(Default)]
@@ -75,7 +75,7 @@ impl ResponseMemory {
         let reserved = self.0.get_or_insert_with(new);
         let bytes = match share.limits().when_full() {
             // With less than the responses will take, a burst of them would exceed the budget, and be discarded.
-            WhenFull::Wait => memory_on_lane(bytes),
+            WhenFull::Wait => memory_for_at_most(bytes),
             // More than the response's size might never fit into the maximum that the user has set.
             WhenFull::Refuse => bytes,
         };

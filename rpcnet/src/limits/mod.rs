@@ -38,7 +38,7 @@ pub(crate) use progress::STALL_CHECKS;
 pub use rate_limit::RateLimiter;
 pub(crate) use refusals::Refusal;
 pub(crate) use reservation::{MemoryReservation, SMALL_MESSAGE_BYTES, STREAM_BYTES, out_of_memory};
-pub(crate) use response_size::{ResponseSize, memory_on_lane};
+pub(crate) use response_size::{ResponseSize, memory_for_at_most, memory_on_lane};
 pub(crate) use scheduler::{BURST_TIME_MAX, Scheduler};
 pub(crate) use settings::ServerLimits;
 pub(crate) use share::{Charge, Share};

@@ -152,7 +152,7 @@ impl MemoryReservation {
         }
     }
 
-    /// Takes over the bytes of another reservation of the connection. No other thread sees them twice, or as free.
+    /// Takes over the bytes of another reservation of the connection. The ledger never counts them twice, or as free.
     #[inline]
     pub(crate) fn take_over(&mut self, usage: Use, other: &mut Self) {
         let Some(replaced) = other.holding.take() else { return };
@@ -206,6 +206,11 @@ impl MemoryReservation {
     /// Records that the client has sent or acknowledged `bytes`.
     pub(crate) fn record_progress(&self, bytes: usize) {
         self.share.progress.record(bytes);
+        self.record_progress_ahead(bytes);
+    }
+
+    /// Records that the client has transferred `bytes` that this reservation's data waits behind.
+    pub(crate) fn record_progress_ahead(&self, bytes: usize) {
         let memory = &self.share.accounts.memory;
         if let Some(holding) = self.holding.filter(|_| memory.is_short()) {
             memory.with(|ledger| ledger.record_progress(holding, bytes));

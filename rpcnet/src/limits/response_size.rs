@@ -54,6 +54,11 @@ pub(crate) fn memory_on_lane(bytes: usize) -> usize {
     if bytes <= LANE_MESSAGE_BYTES_MAX { 2 * bytes } else { bytes }
 }
 
+/// Returns the most memory that a response of up to `bytes` takes, on a lane or elsewhere.
+pub(crate) fn memory_for_at_most(bytes: usize) -> usize {
+    bytes.max(memory_on_lane(bytes.min(LANE_MESSAGE_BYTES_MAX)))
+}
+
 /// Returns the new expected size after a response of `bytes` bytes.
 #[inline]
 fn next(before: usize, bytes: usize) -> usize {

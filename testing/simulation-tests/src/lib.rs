@@ -11,6 +11,7 @@ mod check;
 pub mod endurance;
 pub mod heavy;
 mod ledger;
+mod link;
 pub mod ordinary;
 mod pause;
 mod plan;

@@ -3,7 +3,6 @@
 //! No resumable stream may end, and its items must arrive once and in order. If the only faults are pauses, no call may
 //! fail. A call that is not idempotent may never run twice.
 
-mod link;
 mod plan;
 
 use std::{
@@ -26,9 +25,11 @@ use tokio::{
 };
 use turmoil::Builder;
 
-use crate::{BuildSeeded, Report};
-use link::{Condition, relay};
-use plan::{FaultKind, Plan, Topology};
+use crate::{
+    BuildSeeded, Report,
+    link::{Condition, FaultKind, relay},
+};
+use plan::{Plan, Topology};
 
 type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 
@@ -127,7 +128,7 @@ impl World {
         let relays = self.links.iter().enumerate().map(|(index, condition)| {
             let upstream = if self.plan.topology == Topology::DialIn { CALLER.to_owned() } else { worker_host(index) };
             let upstream = (turmoil::lookup(upstream), PORT).into();
-            relay(link_addr(index).port(), upstream, self.plan.clone(), condition.clone())
+            relay(link_addr(index).port(), upstream, self.plan.speed, condition.clone())
         });
         try_join_all(relays).await?;
         Ok(())

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use rand::{Rng, RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
+use crate::link::{FaultKind, Speed};
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Topology {
     Plain,
@@ -15,8 +17,7 @@ pub(super) enum Topology {
 pub(super) struct Plan {
     pub(super) topology: Topology,
     pub(super) workers: usize,
-    pub(super) bits_per_second: u64,
-    pub(super) round_trip: Duration,
+    pub(super) speed: Speed,
     pub(super) faults: Vec<Fault>,
 }
 
@@ -28,16 +29,6 @@ pub(super) struct Fault {
     pub(super) kind: FaultKind,
     /// The affected worker, or `None` for all.
     pub(super) worker: Option<usize>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum FaultKind {
-    /// Packets wait.
-    Pause,
-    /// Packets are lost.
-    Outage,
-    /// Packets are lost, and the worker is a new process afterwards.
-    Crash,
 }
 
 impl Plan {
@@ -53,8 +44,10 @@ impl Plan {
         Self {
             topology,
             workers,
-            bits_per_second: one_of(&[64_000, 64_000, 1_000_000, 100_000_000], &mut random),
-            round_trip: Duration::from_millis(one_of(&[0, 40, 250, 600, 600], &mut random)),
+            speed: Speed {
+                bits_per_second: one_of(&[64_000, 64_000, 1_000_000, 100_000_000], &mut random),
+                round_trip: Duration::from_millis(one_of(&[0, 40, 250, 600, 600], &mut random)),
+            },
             faults: (0..FAULTS).map(|_| Fault::new(one_of(kinds, &mut random), workers, &mut random)).collect(),
         }
     }

@@ -5,6 +5,8 @@ use std::{ops::RangeInclusive, time::Duration};
 use rand::{RngExt, SeedableRng, rngs::SmallRng, seq::IndexedRandom};
 use serde::{Deserialize, Serialize};
 
+use crate::link::Speed;
+
 /// The clients of one server, and their calls.
 #[derive(Clone, Debug)]
 pub struct Plan {
@@ -14,6 +16,8 @@ pub struct Plan {
     pub(super) clients: usize,
     pub(super) addresses: usize,
     pub(super) bursts: Vec<Burst>,
+    /// The link that the clients share to call the server, if it has a limit.
+    pub(super) link: Option<Speed>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,7 +90,7 @@ impl Plan {
         let bytes = scale.budget() * VOLUME_BUDGETS / count;
         let bursts = (0..count).map(|_| Burst::new(&mut random, scale, clients, bytes).within_limits_of(route));
         let bursts = bursts.collect();
-        Self { seed, route, scale, clients, addresses, bursts }
+        Self { seed, route, scale, clients, addresses, bursts, link: None }
     }
 
     /// Returns the bytes that may wait in the windows of lanes beyond the budget, because these windows are not scaled.
@@ -108,7 +112,7 @@ impl Plan {
             reader: Reader::InReverseOrder,
             broadcast: Duration::ZERO,
         };
-        Self { seed: 0, route: Route::Direct, scale, clients: 1, addresses: 1, bursts: vec![burst] }
+        Self { seed: 0, route: Route::Direct, scale, clients: 1, addresses: 1, bursts: vec![burst], link: None }
     }
 
     /// Returns a plan in which a caller writes before it reads, while paused downloads have all room ahead of readers.
@@ -125,24 +129,38 @@ impl Plan {
         };
         let start = Duration::from_secs(5);
         let writer = Burst { start, calls: 1, kind: Kind::Chat, items: 170, reader: Reader::WritesFirst, ..downloads };
-        Self { seed: 0, route: Route::Direct, scale, clients: 1, addresses: 1, bursts: vec![downloads, writer] }
+        Self {
+            seed: 0,
+            route: Route::Direct,
+            scale,
+            clients: 1,
+            addresses: 1,
+            bursts: vec![downloads, writer],
+            link: None,
+        }
     }
 
     /// Returns a plan in which three budgets of responses on lanes are ready `delay` after their calls. The server
-    /// knows their size from an earlier call.
-    pub fn broadcast_on_lanes(clients: usize, delay: Duration) -> Self {
+    /// has seen one earlier response, of `earlier_bytes`.
+    pub fn broadcast_on_lanes(clients: usize, delay: Duration, earlier_bytes: usize) -> Self {
         let earlier = Burst {
             start: Duration::ZERO,
             calls: 1,
             kind: Kind::Get,
             items: 1,
-            item_bytes: 60_000,
+            item_bytes: earlier_bytes,
             reader: Reader::Fast,
             broadcast: Duration::ZERO,
         };
         let start = Duration::from_secs(2);
-        let bursts = vec![Burst { start, calls: 400, broadcast: start + delay, ..earlier }, earlier];
-        Self { seed: 0, route: Route::Direct, scale: Scale::Small, clients, addresses: 1, bursts }
+        let bursts =
+            vec![Burst { start, calls: 400, item_bytes: 60_000, broadcast: start + delay, ..earlier }, earlier];
+        Self { seed: 0, route: Route::Direct, scale: Scale::Small, clients, addresses: 1, bursts, link: None }
+    }
+
+    /// Lets the clients call the server through one slow link.
+    pub fn with_link(self, bits_per_second: u64) -> Self {
+        Self { link: Some(Speed { bits_per_second, round_trip: Duration::from_millis(40) }), ..self }
     }
 }
 

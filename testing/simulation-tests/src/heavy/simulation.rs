@@ -19,7 +19,10 @@ use super::{
     plan::{Route, Scale},
     service::{Readers, StoreServer},
 };
-use crate::{BuildSeeded, Report};
+use crate::{
+    BuildSeeded, Report,
+    link::{Condition, relay},
+};
 
 /// Runs a plan, and reports each failed or hung call, and a server that has used too much memory.
 pub fn run(plan: &Plan) -> Report {
@@ -42,6 +45,11 @@ pub fn run(plan: &Plan) -> Report {
     if plan.route == Route::Director {
         let world = shared();
         sim.host(WORKER, move || Rc::clone(&world).work());
+    }
+    if let Some(speed) = plan.link {
+        sim.host(LINK, move || async move {
+            Ok(relay(PORT, (turmoil::lookup(SERVER), PORT).into(), speed, Condition::new(None)).await?)
+        });
     }
     for address in 0..plan.addresses {
         let (name, world) = (format!("client-{address}"), shared());
@@ -89,8 +97,9 @@ impl World {
     }
 
     async fn call_server(self: Rc<Self>, address: usize) -> Result {
+        let host = if self.plan.link.is_some() { LINK } else { SERVER };
         try_join_all(self.clients_at(address).map(async |index| -> Result {
-            let client = Client::connect(format!("{SERVER}:{PORT}"), self.client_config()?).await?;
+            let client = Client::connect(format!("{host}:{PORT}"), self.client_config()?).await?;
             self.call(index, client).await;
             Ok(())
         }))
@@ -168,6 +177,7 @@ impl World {
 
 const SERVER: &str = "server";
 const WORKER: &str = "worker";
+const LINK: &str = "link";
 const PORT: u16 = 7443;
 
 /// The delay of a packet, which is also the step of the simulation.

@@ -98,12 +98,22 @@ fn caller_that_writes_first_continues_after_a_shortage() {
 
 #[test]
 fn long_polls_on_lanes_get_their_responses_within_the_budget() {
-    check([0], |_| heavy::run(&heavy::Plan::broadcast_on_lanes(1, Duration::from_secs(5))));
+    check([0], |_| heavy::run(&heavy::Plan::broadcast_on_lanes(1, Duration::from_secs(5), 60_000)));
 }
 
 #[test]
 fn prompt_handlers_on_lanes_respond_together_within_the_budget() {
-    check([0], |_| heavy::run(&heavy::Plan::broadcast_on_lanes(10, Duration::from_millis(300))));
+    check([0], |_| heavy::run(&heavy::Plan::broadcast_on_lanes(10, Duration::from_millis(300), 60_000)));
+}
+
+#[test]
+fn broadcast_on_lanes_stays_within_the_budget_after_a_larger_response() {
+    check([0], |_| heavy::run(&heavy::Plan::broadcast_on_lanes(10, Duration::from_millis(300), 66_000)));
+}
+
+#[test]
+fn broadcast_on_a_lane_reaches_a_client_on_a_slow_link() {
+    check([0], |_| heavy::run(&heavy::Plan::broadcast_on_lanes(1, Duration::from_secs(5), 60_000).with_link(800_000)));
 }
 
 /// Runs the seeds on all cores, and panics if a guarantee was violated. Returns the results of the calls.

@@ -9,6 +9,7 @@ use super::{BATCH_BYTES_MAX, free_if_large, writer::Writer};
 use crate::{
     Context,
     call::CancelHandle,
+    carrier::SendStream,
     dispatch::{Arrival, Begun, ReplyFuture, Starter},
     limits::{CallCharge, SMALL_MESSAGE_BYTES},
     proto::{LANE_MESSAGE_BYTES_MAX, ProtocolError, RequestHead},
@@ -35,12 +36,13 @@ pub(super) struct Calls<'a> {
 }
 
 impl<'a> Calls<'a> {
-    pub(super) fn new(session: &'a Arc<Session>, writer: Writer<'a>) -> Self {
+    pub(super) fn new(session: &'a Arc<Session>, send: SendStream) -> Self {
+        let response_queue = Arc::<ResponseQueue>::default();
         Self {
             session,
-            writer,
+            writer: Writer::new(session, send, Arc::clone(&response_queue)),
             in_flight: BTreeMap::new(),
-            response_queue: Arc::default(),
+            response_queue,
             completed: CompletedCalls::default(),
             starter: Starter::new(&session.gate, Instant::now()),
             message_bytes: 0,

@@ -2,6 +2,7 @@
 
 use std::{
     mem,
+    sync::Arc,
     task::{self, Poll, ready},
 };
 
@@ -14,13 +15,18 @@ use crate::{
     limits::{CallCharge, MemoryReservation, Resource, Until, Use},
     proto::{FrameBuffer, put_load},
     service::Reply,
-    session::serving::{Session, response_queue::CompletedCalls},
+    session::serving::{
+        Session,
+        response_queue::{CompletedCalls, ResponseQueue},
+    },
 };
 
 /// The sending half of a lane.
 pub(super) struct Writer<'a> {
     session: &'a Session,
     send: SendStream,
+    /// The responses that wait for a later batch.
+    queue: Arc<ResponseQueue>,
     /// Responses of the current batch.
     out: FrameBuffer,
     /// The part of the last batch that the carrier has not accepted yet.
@@ -33,7 +39,7 @@ pub(super) struct Writer<'a> {
     sent: SentBuffers,
     /// The number of bytes that have been passed to the carrier but not acknowledged, as of the last check.
     in_transit: usize,
-    /// The memory reserved for response bytes that are unsent or in transit, if there are many.
+    /// The memory of the responses that are unsent or in transit. A few bytes in transit are not counted.
     reservation: MemoryReservation,
     load_report: LoadReport,
 }
@@ -48,11 +54,12 @@ enum LoadReport {
 }
 
 impl<'a> Writer<'a> {
-    pub(super) fn new(session: &'a Session, send: SendStream) -> Self {
+    pub(super) fn new(session: &'a Session, send: SendStream, queue: Arc<ResponseQueue>) -> Self {
         let wants_load_reports = session.hello.get().is_some_and(|hello| hello.wants_load_reports());
         Self {
             session,
             send,
+            queue,
             out: FrameBuffer::default(),
             unsent: Bytes::new(),
             permits: Vec::new(),
@@ -92,7 +99,7 @@ impl<'a> Writer<'a> {
         reply.head(call_id).put(self.out.end(), message);
     }
 
-    /// Moves the responses and permits of calls to the batch. Their memory stays reserved until they are acknowledged.
+    /// Moves the responses and permits of calls to the batch. The writer takes over their memory.
     pub(super) fn put_completed(&mut self, completed: &mut CompletedCalls) {
         if !completed.frames.is_empty() {
             self.out.end().extend_from_slice(&completed.frames);
@@ -123,7 +130,11 @@ impl<'a> Writer<'a> {
             }
             ready!(self.poll_room(cx));
             let bytes = self.unsent.len();
-            ready!(self.send.poll_send(&mut self.unsent, cx))?;
+            if self.send.poll_send(&mut self.unsent, cx)?.is_pending() {
+                // The carrier accepts further parts of a large batch as the client acknowledges the earlier ones.
+                self.record_progress(bytes - self.unsent.len());
+                return Poll::Pending;
+            }
             self.in_transit += bytes;
         }
     }
@@ -172,10 +183,17 @@ impl<'a> Writer<'a> {
     /// Records how many of the bytes passed to the carrier are still unacknowledged.
     fn note_in_transit(&mut self, bytes: usize) {
         let acknowledged = self.in_transit.saturating_sub(bytes);
-        self.reservation.record_progress(acknowledged);
+        self.record_progress(acknowledged);
         self.in_transit = bytes;
         let held = self.sent.held(bytes + self.unsent.len());
         self.reservation.force(Use::SmallResponse, if held < self.session.uncounted_bytes_max() { 0 } else { held });
+    }
+
+    fn record_progress(&self, bytes: usize) {
+        self.reservation.record_progress(bytes);
+        if bytes > 0 && self.session.share.accounts.memory.is_short() {
+            self.queue.record_progress(bytes);
+        }
     }
 
     /// Frees the buffer for batches if it is empty and large.

@@ -15,16 +15,30 @@ use tokio::{
 };
 use turmoil::net::UdpSocket;
 
-use super::plan::{FaultKind, Plan};
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Speed {
+    pub(super) bits_per_second: u64,
+    pub(super) round_trip: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum FaultKind {
+    /// Packets wait.
+    Pause,
+    /// Packets are lost.
+    Outage,
+    /// Packets are lost, and the worker is a new process afterwards.
+    Crash,
+}
 
 /// The current fault of a link.
 pub(super) type Condition = watch::Sender<Option<FaultKind>>;
 
 /// Forwards the datagrams that arrive at `port` to `upstream`, with a socket for each sender, like a NAT.
-pub(super) async fn relay(port: u16, upstream: SocketAddr, plan: Plan, condition: Condition) -> io::Result<()> {
+pub(super) async fn relay(port: u16, upstream: SocketAddr, speed: Speed, condition: Condition) -> io::Result<()> {
     let front = Arc::new(UdpSocket::bind((Ipv4Addr::UNSPECIFIED, port)).await?);
-    let forward = Direction::new(&plan, condition.clone());
-    let back = Arc::new(Direction::new(&plan, condition));
+    let forward = Direction::new(speed, condition.clone());
+    let back = Arc::new(Direction::new(speed, condition));
     let mut flows = HashMap::new();
     let mut buffer = [0; DATAGRAM_BYTES_MAX];
     loop {
@@ -65,7 +79,7 @@ struct Datagram {
 }
 
 impl Direction {
-    fn new(plan: &Plan, condition: Condition) -> Self {
+    fn new(speed: Speed, condition: Condition) -> Self {
         let (in_transit, mut datagrams) = mpsc::unbounded_channel::<Datagram>();
         let mut fault = condition.subscribe();
         tokio::spawn(async move {
@@ -76,7 +90,7 @@ impl Direction {
             }
         });
         let free_at = Mutex::new(Instant::now());
-        Self { bits_per_second: plan.bits_per_second, delay: plan.round_trip / 2, condition, free_at, in_transit }
+        Self { bits_per_second: speed.bits_per_second, delay: speed.round_trip / 2, condition, free_at, in_transit }
     }
 
     fn send(&self, bytes: &[u8], from: &Arc<UdpSocket>, to: SocketAddr) {
