@@ -135,7 +135,7 @@ impl Path {
     /// Sets the idle timeout, after which either side closes the connection.
     pub(crate) fn set_idle_timeout(&self, idle_timeout: Duration) {
         // The uptime is unrelated to virtual time. A simulated host is never suspended, so QUIC's own timer suffices.
-        #[cfg(feature = "simulation")]
+        #[cfg(all(feature = "simulation", not(browser)))]
         if turmoil::in_simulation() {
             return;
         }
