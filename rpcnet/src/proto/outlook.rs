@@ -29,7 +29,11 @@ pub(crate) struct Outlooks(BTreeMap<u64, Outlook>);
 impl Outlooks {
     /// Keeps as many unserved methods as fit into a frame.
     pub(crate) fn new(methods: impl IntoIterator<Item = (u64, Outlook)>) -> Self {
-        Self(methods.into_iter().filter(|(_, outlook)| *outlook != Outlook::Served).take(METHODS_MAX).collect())
+        let unserved = methods.into_iter().filter(|(_, outlook)| *outlook != Outlook::Served);
+        let mut outlooks = BTreeMap::new();
+        // `collect` would add a sort of its own to each page that has the client.
+        outlooks.extend(unserved.take(METHODS_MAX));
+        Self(outlooks)
     }
 
     pub(crate) fn of(&self, method_id: u64) -> Outlook {

@@ -209,6 +209,10 @@ pub(super) struct Occupied {
 impl Slot {
     /// Returns the slot of the current handler, or `None` if its method has no slots.
     pub fn current() -> Option<Self> {
+        // A page has no server. Without this check, it would contain the pool, to release the slot.
+        if cfg!(browser) {
+            return None;
+        }
         Context::current()?.slot().get()?.0.upgrade().map(Self)
     }
 

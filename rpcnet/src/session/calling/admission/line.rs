@@ -85,13 +85,14 @@ impl Line {
         let mut subscriptions = self.subscriptions.lock();
         // A task that continues keeps its place among the other lines that wait for the connection's permits.
         let previous = mem::take(&mut *subscriptions);
-        let mut tasks: BTreeMap<_, _> = previous.into_iter().map(|(id, old)| (id, old.task)).collect();
+        let mut tasks: Vec<_> = previous.into_iter().map(|(id, old)| (id, old.task)).collect();
         for supplier in suppliers() {
             let connection = Arc::clone(&supplier.connection);
             let method_id = self.sample.method_id;
             let supply = Arc::new(Supply { line: Arc::downgrade(self), method_id, supplier });
             let id = connection.number;
-            let mut task = tasks.remove(&id).unwrap_or_default();
+            let index = tasks.binary_search_by_key(&id, |(id, _)| *id);
+            let mut task = index.map(|index| mem::take(&mut tasks[index].1)).unwrap_or_default();
             if let Some(pool) = connection.pool_of(method_id) {
                 pool.supply(Arc::downgrade(&supply));
             } else if task.is_empty() || task.try_join_next().is_some() {
