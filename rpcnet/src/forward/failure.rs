@@ -35,7 +35,9 @@ pub(super) fn reply(error: &RpcError) -> Reply {
 fn log(error: &RpcError) {
     static LOG: LogLimit = LogLimit::new();
     let event = if error.is_abandoned() { "forwarded call abandoned" } else { "forwarded call failed" };
-    if let Some(suppressed) = LOG.next_cause(event, &error.to_string()) {
+    // The numbers are times and addresses, which differ for each call with the same cause.
+    let wording = error.to_string().replace(char::is_numeric, "");
+    if let Some(suppressed) = LOG.next_cause(event, &wording) {
         let trace_id = TraceContext::current().map(|trace| format!("{:032x}", trace.trace_id()));
         tracing::warn!(method = error.method(), trace_id, suppressed, "{event}: {error}");
     }
