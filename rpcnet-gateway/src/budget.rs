@@ -141,5 +141,5 @@ impl Drop for Charge {
     }
 }
 
-/// Gives an address up to 16/17, as a server does.
-const SHARED_ADDRESS_MULTIPLE: usize = 16;
+/// Gives an address up to 6/7. The rest covers the process itself, so one address cannot take it beyond the budget.
+const SHARED_ADDRESS_MULTIPLE: usize = 6;

@@ -162,7 +162,8 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
     /// Sets the memory in bytes for the messages of all calls (default: 512 MiB, or 16 times the maximum request size
     /// if that is more). Each call also counts 16 KiB.
     ///
-    /// An IP address may use 16/17 of the default, and half of a value that is set. Beyond that, its calls fail with `RESOURCE_EXHAUSTED`.
+    /// An IP address may use 6/7 of the default, and half of a value that is set. Beyond that, its calls fail with
+    /// `RESOURCE_EXHAUSTED`.
     pub fn with_max_memory_for_messages(mut self, bytes: usize) -> Self {
         self.settings.memory_bytes_max = Some(bytes);
         self
