@@ -264,7 +264,7 @@ impl SendStream {
             pipe if pipe.bytes() >= WINDOW_BYTES => None,
             pipe => {
                 self.end.wire.paths[self.end.side].record_stream_bytes(chunk.len());
-                self.end.wire.paths[1 - self.end.side].record_traffic();
+                self.end.wire.paths[1 - self.end.side].record_stream_bytes_received(chunk.len());
                 pipe.chunks.extend((!chunk.is_empty()).then(|| mem::take(chunk)));
                 self.end.send_packet(state);
                 Some(Ok(()))

@@ -44,6 +44,8 @@ pub(crate) struct Path {
     sent: AtomicU32,
     /// The number of stream bytes sent, without retransmissions.
     stream_bytes: AtomicUsize,
+    /// The number of stream bytes received, without duplicates.
+    stream_bytes_received: AtomicUsize,
     unanswered: Notify,
     /// Whether the streams share one byte stream, which a layer below makes reliable.
     pub(crate) is_byte_stream: bool,
@@ -102,10 +104,17 @@ impl Path {
         self.heard.increment();
     }
 
-    /// Records that the data of a stream was received. May only be called by the endpoint's task.
+    /// Adds to the number of stream bytes received. May only be called by the endpoint's task.
     #[inline]
-    pub(crate) fn record_traffic(&self) {
+    pub(crate) fn record_stream_bytes_received(&self, bytes: usize) {
+        self.stream_bytes_received.store(self.stream_bytes_received().wrapping_add(bytes), Ordering::Relaxed);
         self.traffic.increment();
+    }
+
+    /// Returns the number of stream bytes received, which wraps around.
+    #[inline]
+    pub(crate) fn stream_bytes_received(&self) -> usize {
+        self.stream_bytes_received.load(Ordering::Relaxed)
     }
 
     /// Records that a packet was sent or received at `time` by the endpoint's clock. May only be called by the

@@ -32,7 +32,7 @@ pub(crate) use activity::{Activity, CHECK_INTERVAL, CallState, WatchedCall};
 pub(crate) use call_charge::CallCharge;
 pub(crate) use client_memory::Window;
 pub(crate) use eviction::{Client, Scarce};
-pub(crate) use memory::{Rank, Until, Use, WhenFull};
+pub(crate) use memory::{Rank, Traffic, Until, Use, WhenFull};
 pub(crate) use packet_budget::{PacketBudget, PacketMemory};
 pub(crate) use progress::STALL_CHECKS;
 pub use rate_limit::RateLimiter;

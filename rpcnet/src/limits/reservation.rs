@@ -206,11 +206,6 @@ impl MemoryReservation {
     /// Records that the client has sent or acknowledged `bytes`.
     pub(crate) fn record_progress(&self, bytes: usize) {
         self.share.progress.record(bytes);
-        self.record_progress_ahead(bytes);
-    }
-
-    /// Records that the client has transferred `bytes` that this reservation's data waits behind.
-    pub(crate) fn record_progress_ahead(&self, bytes: usize) {
         let memory = &self.share.accounts.memory;
         if let Some(holding) = self.holding.filter(|_| memory.is_short()) {
             memory.with(|ledger| ledger.record_progress(holding, bytes));

@@ -19,7 +19,7 @@ use super::{
     account::{Account, Counters, EXCESS_COUNTS_FOR, STARTS_PER_THREAD},
     eviction::{CALLS_GUARANTEED, Client, Scarce},
     fair_share::{LimitUsage, Purpose},
-    memory::{ConnectionId, Standing, Until, Use, WhenFull},
+    memory::{ConnectionId, Standing, Traffic, Until, Use, WhenFull},
     progress::ClientProgress,
     unread::Unread,
 };
@@ -98,6 +98,13 @@ impl Share {
     /// Reads the connection's position in the server's memory.
     pub(super) fn standing<T>(&self, read: impl FnOnce(Standing<'_>) -> T) -> T {
         self.accounts.memory.with(|ledger| read(ledger.standing(self.in_ledger)))
+    }
+
+    /// Records what the connection has transferred, so that calls which wait for its link do not count as stalled.
+    pub(crate) fn record_traffic(&self, traffic: Traffic) {
+        if self.accounts.memory.is_short() {
+            self.accounts.memory.with(|ledger| ledger.record_traffic(self.in_ledger, traffic));
+        }
     }
 
     pub(crate) fn set_obeys_credit(&self) {

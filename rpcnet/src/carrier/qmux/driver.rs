@@ -6,7 +6,6 @@
 use std::{
     future::{Future, poll_fn},
     io::{self, IoSlice},
-    mem,
     pin::{Pin, pin},
     sync::Arc,
     task::{Context, Poll, Waker, ready},
@@ -75,22 +74,12 @@ pub(super) struct Driver {
     started_at: Instant,
     timers: Timers,
     in_flight: InFlight,
-    stream_bytes_received: u64,
 }
 
 impl Driver {
     pub(super) fn new(socket: Socket, path: Arc<Path>, timers: Timers) -> Self {
         let now = Instant::now();
-        Self {
-            socket,
-            path,
-            unsent: None,
-            is_broken: false,
-            started_at: now,
-            timers,
-            in_flight: InFlight::new(now),
-            stream_bytes_received: 0,
-        }
+        Self { socket, path, unsent: None, is_broken: false, started_at: now, timers, in_flight: InFlight::new(now) }
     }
 
     /// Returns whether the peer may soon find this end silent.
@@ -174,8 +163,9 @@ impl Driver {
         // This also restarts the path's timeout. Data that has waited during a pause must not make it expire.
         self.path.set_idle_timeout(self.timers.idle_timeout);
         self.path.record_received();
-        if mem::replace(&mut self.stream_bytes_received, stream_bytes) != stream_bytes {
-            self.path.record_traffic();
+        let new_bytes = (stream_bytes as usize).wrapping_sub(self.path.stream_bytes_received());
+        if new_bytes > 0 {
+            self.path.record_stream_bytes_received(new_bytes);
         }
         self.path.record_activity(now - self.started_at);
         if let Some(rtt) = self.in_flight.on_answered(pongs, now) {

@@ -179,9 +179,9 @@ impl Subscriber for Recorder {
     }
 
     #[inline]
-    fn on_rx_stream_progress(&mut self, record: &mut Record, meta: &Meta, _: &events::RxStreamProgress) {
+    fn on_rx_stream_progress(&mut self, record: &mut Record, meta: &Meta, progress: &events::RxStreamProgress) {
         record.traffic_at = meta.timestamp.duration_since_start();
-        record.path.record_traffic();
+        record.path.record_stream_bytes_received(progress.bytes);
     }
 
     fn on_connection_closed(&mut self, record: &mut Record, _: &Meta, closed: &events::ConnectionClosed) {

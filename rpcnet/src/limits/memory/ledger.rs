@@ -9,7 +9,10 @@ use std::{
 
 use slab::Slab;
 
-use super::rules::{MemoryLimits, Standing, Totals, Use};
+use super::{
+    Traffic,
+    rules::{MemoryLimits, Standing, Totals, Use},
+};
 use crate::{sys::random::RepeatableMap, target::PeerKey};
 
 /// Accounts for all memory of a server. Each connection has a `C`, with which it can be closed.
@@ -37,7 +40,7 @@ pub(crate) struct Ledger<C> {
 /// The progress that a client owes while memory is short.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StallRule {
-    /// The number of checks in which a call must transfer `bytes`, or the rest of its data.
+    /// The number of checks in which a call or its connection must transfer `bytes`, or the rest of the call's data.
     pub(crate) checks: u32,
     pub(crate) bytes: usize,
 }
@@ -83,6 +86,8 @@ struct Connection<C> {
     totals: Totals,
     /// The waiting holdings, and the bytes that they want.
     waiters: BTreeMap<Place, (HoldingId, usize)>,
+    /// The traffic that was recorded since the last check.
+    traffic: Traffic,
 }
 
 /// A waiter's line, its rank, and the number of its arrival.
@@ -134,9 +139,8 @@ impl<C: Clone> Ledger<C> {
         let new_address = || self.addresses.insert(Address { key, totals: Totals::default(), connections: 0 });
         let address = *self.address_ids.entry(key).or_insert_with(new_address);
         self.addresses[address].connections += 1;
-        let connection =
-            Connection { owner: Some(owner), address, totals: Totals::default(), waiters: BTreeMap::new() };
-        ConnectionId(self.connections.insert(connection))
+        let (totals, waiters, traffic) = Default::default();
+        ConnectionId(self.connections.insert(Connection { owner: Some(owner), address, totals, waiters, traffic }))
     }
 
     /// Removes a connection that has no holdings.
@@ -258,6 +262,11 @@ impl<C: Clone> Ledger<C> {
         holding.progress = holding.progress.saturating_add(bytes);
     }
 
+    /// Records the traffic of a connection. It counts for its holdings at the next check.
+    pub(crate) fn record_traffic(&mut self, ConnectionId(id): ConnectionId, traffic: Traffic) {
+        self.connections[id].traffic.add(traffic);
+    }
+
     /// Records that a call was refused instead of waiting.
     pub(crate) fn record_refusal(&mut self) {
         self.refusal_checks = self.stall.checks.div_ceil(REFUSAL_PART);
@@ -270,6 +279,7 @@ impl<C: Clone> Ledger<C> {
         for usage in Vec::from_iter(self.lines.keys().copied()) {
             self.serve(usage);
         }
+        self.distribute_traffic();
         let is_needed = !self.lines.is_empty() || self.refusal_checks > 0;
         let mut stalled = Vec::new();
         let mut closed = Vec::new();
@@ -284,6 +294,16 @@ impl<C: Clone> Ledger<C> {
         }
         self.revoke_largest(stalled);
         closed
+    }
+
+    fn distribute_traffic(&mut self) {
+        for (_, holding) in &mut self.holdings {
+            let bytes = self.connections[holding.connection].traffic.progress_of(holding.usage);
+            holding.progress = holding.progress.saturating_add(bytes);
+        }
+        for (_, connection) in &mut self.connections {
+            connection.traffic = Traffic::default();
+        }
     }
 
     fn revoke_largest(&mut self, mut stalled: Vec<HoldingId>) {

@@ -5,6 +5,7 @@
 
 mod ledger;
 mod rules;
+mod traffic;
 
 use std::{
     mem,
@@ -20,6 +21,7 @@ use parking_lot::Mutex;
 
 pub(crate) use ledger::{ConnectionId, HoldingId, Rank, Until};
 pub(crate) use rules::{MemoryLimits, Standing, Use, WhenFull, purpose_of};
+pub(crate) use traffic::Traffic;
 
 use super::eviction::Client;
 use crate::sys::runtime::{sleep, spawn};

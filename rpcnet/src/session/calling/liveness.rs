@@ -295,7 +295,7 @@ mod tests {
         time_until(sleep(MINUTE), &mut watching).await;
         assert_eq!(peer.pings.get(), 6);
         peer.is_paused.set(true);
-        peer.health.path.record_traffic();
+        peer.health.path.record_stream_bytes_received(1);
         assert_eq!(time_until(peer.health.silent(), &mut watching).await.as_millis(), 486);
     }
 

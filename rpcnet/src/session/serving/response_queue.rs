@@ -77,11 +77,6 @@ impl ResponseQueue {
         mem::swap(&mut *self.completed.lock(), buffers);
     }
 
-    /// Records that the client has acknowledged `bytes` of the lane, so that the responses here have not stalled.
-    pub(crate) fn record_progress(&self, bytes: usize) {
-        self.completed.lock().permits.iter().for_each(|permit| permit.memory.record_progress_ahead(bytes));
-    }
-
     /// Discards all responses, including those of handlers that are still running. Their calls would otherwise count as
     /// in flight until the last of these handlers has ended.
     pub(crate) fn close(&self) {

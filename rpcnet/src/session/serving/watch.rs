@@ -6,7 +6,7 @@ use tokio::time::sleep;
 
 use super::Session;
 use crate::{
-    limits::{Charge, Resource, STALL_CHECKS},
+    limits::{Charge, Resource, STALL_CHECKS, Traffic},
     sys::RECHECK_INTERVAL,
 };
 
@@ -26,8 +26,13 @@ async fn stalled(Session { share, carrier, .. }: &Session) -> &'static str {
     let progress_min = limits.progress_bytes_min();
     let mut since = None;
     let mut spinning = Charge::new(share, Resource::Spinning, 0);
+    let path = carrier.path();
     loop {
+        let (received, sent) = (path.stream_bytes_received(), path.stream_bytes());
         sleep(interval).await;
+        let received = path.stream_bytes_received().wrapping_sub(received);
+        let sent = path.stream_bytes().wrapping_sub(sent);
+        share.record_traffic(Traffic { received, sent });
         let is_spinning = carrier.take_wasted_time() > interval / 8;
         spinning.set(is_spinning.into());
         if is_spinning && share.usage(Resource::Spinning).peer > SPINNING_MAX {
@@ -38,7 +43,7 @@ async fn stalled(Session { share, carrier, .. }: &Session) -> &'static str {
         let streamed = share.progress.streamed();
         let streamed = if streamed / UNREAD_STREAMS_MAX <= carrier.send_buffer_bytes() { streamed } else { 0 };
         let is_stalled = limits.stall_timeout.is_some()
-            && share.progress.is_stalled(&mut since, streamed, carrier.path().stream_bytes(), progress_min);
+            && share.progress.is_stalled(&mut since, streamed, path.stream_bytes(), progress_min);
         if carrier.has_old_gap(progress_min, STALL_CHECKS) || is_stalled {
             return "client disconnected: stall timeout while sending requests or reading responses";
         }

@@ -7,5 +7,5 @@ mod plan;
 mod service;
 mod simulation;
 
-pub use plan::Plan;
+pub use plan::{Kind, Plan};
 pub use simulation::run;

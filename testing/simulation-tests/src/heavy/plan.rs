@@ -50,8 +50,10 @@ pub(super) struct Burst {
     pub(super) broadcast: Duration,
 }
 
+/// The method that a call uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Kind {
+#[expect(missing_docs, reason = "each is named after its method")]
+pub enum Kind {
     Put,
     Get,
     Exchange,
@@ -156,6 +158,22 @@ impl Plan {
         let bursts =
             vec![Burst { start, calls: 400, item_bytes: 60_000, broadcast: start + delay, ..earlier }, earlier];
         Self { seed: 0, route: Route::Direct, scale: Scale::Small, clients, addresses: 1, bursts, link: None }
+    }
+
+    /// Returns a plan in which each of ten clients transfers 5 KB/s, while their messages fill the budget twice.
+    pub fn burst_on_a_very_slow_link(kind: Kind, item_bytes: usize) -> Self {
+        let scale = Scale::Small;
+        let burst = Burst {
+            start: Duration::from_secs(2),
+            calls: 2 * scale.budget() / item_bytes,
+            kind,
+            items: 1,
+            item_bytes,
+            reader: Reader::Fast,
+            broadcast: Duration::ZERO,
+        };
+        let bursts = vec![burst, Burst { start: Duration::ZERO, calls: 1, ..burst }];
+        Self { seed: 0, route: Route::Direct, scale, clients: 10, addresses: 1, bursts, link: None }.with_link(400_000)
     }
 
     /// Lets the clients call the server through one slow link.

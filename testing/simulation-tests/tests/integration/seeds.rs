@@ -116,6 +116,31 @@ fn broadcast_on_a_lane_reaches_a_client_on_a_slow_link() {
     check([0], |_| heavy::run(&heavy::Plan::broadcast_on_lanes(1, Duration::from_secs(5), 60_000).with_link(800_000)));
 }
 
+#[test]
+fn large_responses_share_a_very_slow_link() {
+    check([0], |_| heavy::run(&heavy::Plan::burst_on_a_very_slow_link(heavy::Kind::Get, 200_000)));
+}
+
+#[test]
+fn items_of_downloads_share_a_very_slow_link() {
+    check([0], |_| heavy::run(&heavy::Plan::burst_on_a_very_slow_link(heavy::Kind::Download, 200_000)));
+}
+
+#[test]
+fn large_requests_share_a_very_slow_link() {
+    check([0], |_| heavy::run(&heavy::Plan::burst_on_a_very_slow_link(heavy::Kind::Put, 200_000)));
+}
+
+#[test]
+fn items_of_uploads_share_a_very_slow_link() {
+    check([0], |_| heavy::run(&heavy::Plan::burst_on_a_very_slow_link(heavy::Kind::Upload, 200_000)));
+}
+
+#[test]
+fn broadcast_on_lanes_shares_a_very_slow_link() {
+    check([0], |_| heavy::run(&heavy::Plan::broadcast_on_lanes(10, Duration::from_secs(5), 60_000).with_link(400_000)));
+}
+
 /// Runs the seeds on all cores, and panics if a guarantee was violated. Returns the results of the calls.
 fn check(seeds: impl IntoIterator<Item = u64>, run: fn(u64) -> Report) -> Vec<Ended> {
     let seeds = Vec::from_iter(seeds);

@@ -175,6 +175,24 @@ fn a_slow_call_stays_while_others_wait() {
 }
 
 #[test]
+fn traffic_keeps_the_messages_of_its_own_connection_and_direction() {
+    let received = Traffic { received: STALL.bytes, sent: STALL.bytes / 10 };
+    let sent = Traffic { received: received.sent, sent: received.received };
+    for (traffic, kept, stalled) in [(received, Use::Request, Use::Response), (sent, Use::Response, Use::Request)] {
+        let (mut ledger, connections) = ledger(3, 3);
+        let holdings = [(0, kept), (0, stalled), (1, kept)]
+            .map(|(index, usage)| ask(&mut ledger, connections[index], usage, 2 * MESSAGE, Until::Transferred));
+        fill(&mut ledger, connections[2], Until::Processed);
+        for _ in 0..3 {
+            ledger.record_traffic(connections[0], traffic);
+            check(&mut ledger, STALL.checks);
+        }
+        assert_eq!(ledger.bytes(holdings[0]), 2 * MESSAGE);
+        assert_eq!(revoked(&ledger, &holdings), holdings[1..]);
+    }
+}
+
+#[test]
 fn a_shortage_cancels_the_largest_stalled_call_before_it_closes_its_connection() {
     let (mut ledger, connections) = ledger(3, 3);
     let small = ask(&mut ledger, connections[0], Use::Request, MIB, Until::Transferred);

@@ -9,7 +9,6 @@ use super::{BATCH_BYTES_MAX, free_if_large, writer::Writer};
 use crate::{
     Context,
     call::CancelHandle,
-    carrier::SendStream,
     dispatch::{Arrival, Begun, ReplyFuture, Starter},
     limits::{CallCharge, SMALL_MESSAGE_BYTES},
     proto::{LANE_MESSAGE_BYTES_MAX, ProtocolError, RequestHead},
@@ -36,13 +35,12 @@ pub(super) struct Calls<'a> {
 }
 
 impl<'a> Calls<'a> {
-    pub(super) fn new(session: &'a Arc<Session>, send: SendStream) -> Self {
-        let response_queue = Arc::<ResponseQueue>::default();
+    pub(super) fn new(session: &'a Arc<Session>, writer: Writer<'a>) -> Self {
         Self {
             session,
-            writer: Writer::new(session, send, Arc::clone(&response_queue)),
+            writer,
             in_flight: BTreeMap::new(),
-            response_queue,
+            response_queue: Arc::default(),
             completed: CompletedCalls::default(),
             starter: Starter::new(&session.gate, Instant::now()),
             message_bytes: 0,

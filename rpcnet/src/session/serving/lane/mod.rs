@@ -26,6 +26,7 @@ use crate::{
 };
 use batch_size::BatchSize;
 use calls::Calls;
+use writer::Writer;
 
 /// A lane of a connection.
 pub(crate) struct Lane<'a> {
@@ -48,7 +49,7 @@ impl<'a> Lane<'a> {
             receive,
             reader,
             partial: MemoryReservation::new(&session.share, Until::Transferred),
-            calls: Calls::new(session, send),
+            calls: Calls::new(session, Writer::new(session, send)),
             batch_size: BatchSize::default(),
             continues_batch: false,
         }

@@ -2,7 +2,6 @@
 
 use std::{
     mem,
-    sync::Arc,
     task::{self, Poll, ready},
 };
 
@@ -15,18 +14,13 @@ use crate::{
     limits::{CallCharge, MemoryReservation, Resource, Until, Use},
     proto::{FrameBuffer, put_load},
     service::Reply,
-    session::serving::{
-        Session,
-        response_queue::{CompletedCalls, ResponseQueue},
-    },
+    session::serving::{Session, response_queue::CompletedCalls},
 };
 
 /// The sending half of a lane.
 pub(super) struct Writer<'a> {
     session: &'a Session,
     send: SendStream,
-    /// The responses that wait for a later batch.
-    queue: Arc<ResponseQueue>,
     /// Responses of the current batch.
     out: FrameBuffer,
     /// The part of the last batch that the carrier has not accepted yet.
@@ -54,12 +48,11 @@ enum LoadReport {
 }
 
 impl<'a> Writer<'a> {
-    pub(super) fn new(session: &'a Session, send: SendStream, queue: Arc<ResponseQueue>) -> Self {
+    pub(super) fn new(session: &'a Session, send: SendStream) -> Self {
         let wants_load_reports = session.hello.get().is_some_and(|hello| hello.wants_load_reports());
         Self {
             session,
             send,
-            queue,
             out: FrameBuffer::default(),
             unsent: Bytes::new(),
             permits: Vec::new(),
@@ -130,11 +123,7 @@ impl<'a> Writer<'a> {
             }
             ready!(self.poll_room(cx));
             let bytes = self.unsent.len();
-            if self.send.poll_send(&mut self.unsent, cx)?.is_pending() {
-                // The carrier accepts further parts of a large batch as the client acknowledges the earlier ones.
-                self.record_progress(bytes - self.unsent.len());
-                return Poll::Pending;
-            }
+            ready!(self.send.poll_send(&mut self.unsent, cx))?;
             self.in_transit += bytes;
         }
     }
@@ -183,17 +172,10 @@ impl<'a> Writer<'a> {
     /// Records how many of the bytes passed to the carrier are still unacknowledged.
     fn note_in_transit(&mut self, bytes: usize) {
         let acknowledged = self.in_transit.saturating_sub(bytes);
-        self.record_progress(acknowledged);
+        self.reservation.record_progress(acknowledged);
         self.in_transit = bytes;
         let held = self.sent.held(bytes + self.unsent.len());
         self.reservation.force(Use::SmallResponse, if held < self.session.uncounted_bytes_max() { 0 } else { held });
-    }
-
-    fn record_progress(&self, bytes: usize) {
-        self.reservation.record_progress(bytes);
-        if bytes > 0 && self.session.share.accounts.memory.is_short() {
-            self.queue.record_progress(bytes);
-        }
     }
 
     /// Frees the buffer for batches if it is empty and large.

@@ -1,0 +1,29 @@
+//! Tells which of a connection's holdings its traffic is progress for.
+//!
+//! The calls of a connection share one link, on which each may get very little. Besides, QUIC reports the last 1 MiB of
+//! a response only when all of it has arrived. So the bytes of any stream count for all messages that go the same way.
+
+use super::Use;
+
+/// The bytes that the streams of a connection have transferred in some time.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Traffic {
+    pub(crate) received: usize,
+    pub(crate) sent: usize,
+}
+
+impl Traffic {
+    pub(super) fn add(&mut self, more: Self) {
+        self.received = self.received.saturating_add(more.received);
+        self.sent = self.sent.saturating_add(more.sent);
+    }
+
+    /// Returns the bytes that count as progress for memory of this use.
+    pub(super) fn progress_of(self, usage: Use) -> usize {
+        match usage {
+            Use::Request | Use::SmallRequest | Use::Item | Use::Lane => self.received,
+            Use::Response | Use::SmallResponse => self.sent,
+            Use::Ahead | Use::Decoded | Use::Stream | Use::Unread | Use::Queued | Use::Forwarded => 0,
+        }
+    }
+}
