@@ -141,5 +141,5 @@ impl Drop for Charge {
     }
 }
 
-/// Gives an address up to 6/7. The rest covers the process itself, so one address cannot take it beyond the budget.
+/// Gives an address up to 6/7. With more, its messages and the idle process would together exceed the budget.
 const SHARED_ADDRESS_MULTIPLE: usize = 6;

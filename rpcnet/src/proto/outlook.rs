@@ -31,7 +31,7 @@ impl Outlooks {
     pub(crate) fn new(methods: impl IntoIterator<Item = (u64, Outlook)>) -> Self {
         let unserved = methods.into_iter().filter(|(_, outlook)| *outlook != Outlook::Served);
         let mut outlooks = BTreeMap::new();
-        // `collect` would add a sort of its own to each page that has the client.
+        // `collect` would add a sort of its own to the browser client.
         outlooks.extend(unserved.take(METHODS_MAX));
         Self(outlooks)
     }

@@ -209,7 +209,7 @@ pub(super) struct Occupied {
 impl Slot {
     /// Returns the slot of the current handler, or `None` if its method has no slots.
     pub fn current() -> Option<Self> {
-        // A page has no server. Without this check, it would contain the pool, to release the slot.
+        // A browser has no server. Without this check, its client would contain the pool, to release the slot.
         if cfg!(browser) {
             return None;
         }

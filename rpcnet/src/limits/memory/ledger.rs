@@ -297,7 +297,7 @@ impl<C: Clone> Ledger<C> {
     }
 
     fn distribute_traffic(&mut self) {
-        for (_, holding) in &mut self.holdings {
+        for (_, holding) in self.holdings.iter_mut().filter(|(_, holding)| holding.until == Until::Transferred) {
             let bytes = self.connections[holding.connection].traffic.progress_of(holding.usage);
             holding.progress = holding.progress.saturating_add(bytes);
         }

@@ -1,4 +1,4 @@
-//! Tells which of a connection's holdings its traffic is progress for.
+//! Counts a connection's traffic as progress for its holdings.
 //!
 //! The calls of a connection share one link, on which each may get very little. Besides, QUIC reports the last 1 MiB of
 //! a response only when all of it has arrived. So the bytes of any stream count for all messages that go the same way.
@@ -21,9 +21,12 @@ impl Traffic {
     /// Returns the bytes that count as progress for memory of this use.
     pub(super) fn progress_of(self, usage: Use) -> usize {
         match usage {
-            Use::Request | Use::SmallRequest | Use::Item | Use::Lane => self.received,
-            Use::Response | Use::SmallResponse => self.sent,
-            Use::Ahead | Use::Decoded | Use::Stream | Use::Unread | Use::Queued | Use::Forwarded => 0,
+            Use::Request | Use::SmallRequest | Use::Item => self.received,
+            // A stream waits for its client only while it sends a refusal.
+            Use::Response | Use::SmallResponse | Use::Stream => self.sent,
+            // A lane is not read while its responses wait.
+            Use::Lane => self.received.saturating_add(self.sent),
+            Use::Ahead | Use::Decoded | Use::Unread | Use::Queued | Use::Forwarded => 0,
         }
     }
 }

@@ -178,7 +178,12 @@ fn a_slow_call_stays_while_others_wait() {
 fn traffic_keeps_the_messages_of_its_own_connection_and_direction() {
     let received = Traffic { received: STALL.bytes, sent: STALL.bytes / 10 };
     let sent = Traffic { received: received.sent, sent: received.received };
-    for (traffic, kept, stalled) in [(received, Use::Request, Use::Response), (sent, Use::Response, Use::Request)] {
+    for (traffic, kept, stalled) in [
+        (received, Use::Request, Use::Response),
+        (sent, Use::Response, Use::Request),
+        (sent, Use::Stream, Use::Item),
+        (sent, Use::Lane, Use::Item),
+    ] {
         let (mut ledger, connections) = ledger(3, 3);
         let holdings = [(0, kept), (0, stalled), (1, kept)]
             .map(|(index, usage)| ask(&mut ledger, connections[index], usage, 2 * MESSAGE, Until::Transferred));
@@ -203,6 +208,17 @@ fn a_shortage_cancels_the_largest_stalled_call_before_it_closes_its_connection()
     assert_eq!(check(&mut ledger, 1 + RELEASE_CHECKS), [0; 0]);
     assert_eq!(revoked(&ledger, &[small, large]), [large]);
     assert_eq!(check(&mut ledger, STALL.checks), [1], "its owner has not released it");
+}
+
+#[test]
+fn traffic_does_not_keep_a_wrong_guess() {
+    let (mut ledger, connections) = ledger(1, 1);
+    let (granted, _waiting) = fill(&mut ledger, connections[0], Until::Responded);
+    for _ in 0..=GUESS_CHECKS {
+        ledger.record_traffic(connections[0], Traffic { received: STALL.bytes, sent: STALL.bytes });
+        check(&mut ledger, 1);
+    }
+    assert_eq!(revoked(&ledger, &granted), granted);
 }
 
 #[test]
