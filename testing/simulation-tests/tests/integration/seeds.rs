@@ -122,23 +122,18 @@ fn large_responses_share_a_very_slow_link() {
 }
 
 #[test]
-fn items_of_downloads_share_a_very_slow_link() {
-    check([0], |_| heavy::run(&heavy::Plan::burst_on_a_very_slow_link(heavy::Kind::Download, 200_000)));
-}
-
-#[test]
-fn large_requests_share_a_very_slow_link() {
-    check([0], |_| heavy::run(&heavy::Plan::burst_on_a_very_slow_link(heavy::Kind::Put, 200_000)));
-}
-
-#[test]
 fn items_of_uploads_share_a_very_slow_link() {
     check([0], |_| heavy::run(&heavy::Plan::burst_on_a_very_slow_link(heavy::Kind::Upload, 200_000)));
 }
 
 #[test]
-fn broadcast_on_lanes_shares_a_very_slow_link() {
-    check([0], |_| heavy::run(&heavy::Plan::broadcast_on_lanes(10, Duration::from_secs(5), 60_000).with_link(400_000)));
+#[ignore = "takes 40 s; `.ci/release heavy` runs it"]
+fn other_calls_share_a_very_slow_link() {
+    let burst = |kind| heavy::Plan::burst_on_a_very_slow_link(kind, 200_000);
+    let broadcast = heavy::Plan::broadcast_on_lanes(10, Duration::from_secs(5), 60_000).with_link(400_000);
+    for plan in [burst(heavy::Kind::Download), burst(heavy::Kind::Put), broadcast] {
+        assert_eq!(heavy::run(&plan).violations, [""; 0]);
+    }
 }
 
 /// Runs the seeds on all cores, and panics if a guarantee was violated. Returns the results of the calls.
