@@ -35,12 +35,21 @@ pub(super) fn reply(error: &RpcError) -> Reply {
 fn log(error: &RpcError) {
     static LOG: LogLimit = LogLimit::new();
     let event = if error.is_abandoned() { "forwarded call abandoned" } else { "forwarded call failed" };
-    // The numbers are times and addresses, which differ for each call with the same cause.
-    let wording = error.to_string().replace(char::is_numeric, "");
-    if let Some(suppressed) = LOG.next_cause(event, &wording) {
+    let line = match error.kind() {
+        // The text tells where a call was at its deadline, which is no new cause.
+        ErrorKind::DeadlineExceeded => LOG.next_line(event),
+        _ => LOG.next_cause(event, &cause_of(error)),
+    };
+    if let Some(suppressed) = line {
         let trace_id = TraceContext::current().map(|trace| format!("{:032x}", trace.trace_id()));
         tracing::warn!(method = error.method(), trace_id, suppressed, "{event}: {error}");
     }
+}
+
+/// Returns the text of `error` without its method, times and addresses, in which calls with one cause differ.
+fn cause_of(error: &RpcError) -> String {
+    let text = error.to_string();
+    text.strip_prefix(error.method().unwrap_or_default()).unwrap_or(&text).replace(char::is_numeric, "")
 }
 
 /// Describes a call that has reached no handler. The status is never `Draining`, which would make the caller leave
