@@ -141,5 +141,5 @@ impl Drop for Charge {
     }
 }
 
-/// Gives an address up to 6/7. With more, its messages and the idle process would together exceed the budget.
+/// Gives an address up to 6/7. The rest of the budget leaves room for the memory of the idle process.
 const SHARED_ADDRESS_MULTIPLE: usize = 6;
