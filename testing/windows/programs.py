@@ -44,9 +44,11 @@ def linux(program: str, *arguments: str) -> Command:
 def run(command: Command, expected: str = "") -> None:
     """Runs a program to its end. Its output must contain `expected`."""
     print("$", *command, flush=True)
-    output = subprocess.run(command, input="", stdout=subprocess.PIPE, text=True, timeout=TIMEOUT, check=True).stdout
-    if expected not in output:
-        sys.exit(f"the output lacks `{expected}`:\n{output}")
+    result = subprocess.run(command, input="", stdout=subprocess.PIPE, text=True, timeout=TIMEOUT, check=False)
+    if result.returncode:
+        sys.exit(f"{result.stdout}\nthe program has ended with the code {result.returncode}: its output is above")
+    if expected not in result.stdout:
+        sys.exit(f"the output lacks `{expected}`:\n{result.stdout}")
 
 
 @contextmanager
