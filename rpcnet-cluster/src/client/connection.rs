@@ -2,23 +2,22 @@
 
 use std::{future::pending, ops::Deref, sync::Arc, time::Duration};
 
-use parking_lot::Mutex;
 use rpcnet::{
     __internal::{
         connection::{
             Answers, Attempts, Change, Connection, Established, HedgePermits, History, LoadListener, Owner, State,
             StateMachine, keep_connected,
         },
-        timing::{Backoff, LogLimit, Pause},
+        timing::{LogLimit, Pause},
     },
     ClientConfig, ErrorKind, Executed, RpcError, Target,
 };
 use tokio::{
     sync::{Notify, mpsc},
-    time::{Instant, sleep, timeout},
+    time::{Instant, sleep_until, timeout},
 };
 
-use super::{missing_methods::MissingMethods, shared::Clock};
+use super::{first_attempts::FirstAttempts, missing_methods::MissingMethods, shared::Clock};
 use crate::{
     NodeId,
     balance::{WorkerInfo, WorkerStats},
@@ -102,56 +101,6 @@ pub(super) struct Connector {
     pub(super) hedge_permits: HedgePermits,
     /// The methods that the worker has rejected on the current connection.
     pub(super) missing: Arc<MissingMethods>,
-}
-
-/// Limits how often a client tries to connect to a cluster node at a new address, until it has reached the node there.
-///
-/// A node can publish any address, and change it at any time. Without this limit, hostile nodes could make all clients
-/// flood a server with handshakes. So the pause between attempts continues to grow when the node's address changes. It
-/// is reset after a connection has lasted for [`SETTLED_AFTER`].
-#[derive(Clone, Debug)]
-pub(super) struct FirstAttempts(Arc<Mutex<NodeRecord>>);
-
-#[derive(Debug)]
-struct NodeRecord {
-    backoff: Backoff,
-    /// The endpoint at which the node last identified itself. The limit does not apply to it, so that the client can
-    /// reconnect quickly after it has released the connection.
-    reached: Option<Endpoint>,
-    /// The start of the last connection, until it is known to have ended.
-    connected_at: Option<Instant>,
-}
-
-impl FirstAttempts {
-    pub(super) fn new(config: &ClientConfig) -> Self {
-        let backoff = config.backoff_within(BACKOFF_MIN, Duration::MAX);
-        Self(Arc::new(Mutex::new(NodeRecord { backoff, reached: None, connected_at: None })))
-    }
-
-    /// Returns the pause before the next attempt.
-    fn next_pause(&self) -> Duration {
-        self.on_lost();
-        self.0.lock().backoff.next(Duration::ZERO, super::unit()).idle
-    }
-
-    fn has_reached(&self, endpoint: &Endpoint) -> bool {
-        self.0.lock().reached.as_ref() == Some(endpoint)
-    }
-
-    fn on_connected(&self, endpoint: &Endpoint, connection: &Connection) {
-        let mut record = self.0.lock();
-        record.connected_at.get_or_insert_with(Instant::now);
-        if connection.node().is_some() {
-            record.reached = Some(endpoint.clone());
-        }
-    }
-
-    fn on_lost(&self) {
-        let mut record = self.0.lock();
-        if record.connected_at.take().is_some_and(|start| start.elapsed() >= SETTLED_AFTER) {
-            record.backoff.reset();
-        }
-    }
 }
 
 /// Updates the worker's statistics from its responses.
@@ -261,14 +210,15 @@ impl Owner for Connector {
             return;
         }
         let is_first = pause.idle.is_zero();
-        let pause = self.first_attempts.next_pause();
-        if is_first && pause > BACKOFF_MAX {
+        let start = self.first_attempts.next_start();
+        if is_first && start > Instant::now() + BACKOFF_MAX {
             // Otherwise, calls would wait for this worker until their deadline.
             let message = format!("{}: waiting, because earlier attempts failed", self.endpoint.target);
             let error = RpcError::of_channel(ErrorKind::Connection, Executed::No, message);
             self.send(ConnectionState::Unreachable(error)).await;
         }
-        sleep(pause).await;
+        sleep_until(start).await;
+        self.first_attempts.on_attempt();
     }
 
     async fn dial(&mut self, history: History, answers: &Answers) -> Result<Established, RpcError> {
@@ -293,7 +243,10 @@ impl Owner for Connector {
         let state = match change {
             Change::Connected(connection) => {
                 log_change!(INFO, "worker connected", worker = %self.endpoint.id, carrier = %connection.carrier());
-                self.first_attempts.on_connected(&self.endpoint, &connection);
+                self.first_attempts.on_connected();
+                if connection.node().is_some() {
+                    self.first_attempts.on_reached(&self.endpoint);
+                }
                 self.missing = Arc::default();
                 ConnectionState::Connected(self.with_missing_methods(connection))
             }
@@ -324,12 +277,9 @@ impl Owner for Connector {
 
 /// How long a worker may refuse connections before it counts as unreachable, because it may just be starting.
 const RESTART_TIME: Duration = Duration::from_secs(2);
-const BACKOFF_MIN: Duration = Duration::from_millis(20);
+pub(super) const BACKOFF_MIN: Duration = Duration::from_millis(20);
 /// The maximum pause between attempts to reconnect. Short enough to find a restarted worker within two seconds.
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
-/// How long a connection must last to reset the backoff of [`FirstAttempts`]. If this time were longer, frequent
-/// restarts during development would cause long pauses.
-const SETTLED_AFTER: Duration = Duration::from_secs(10);
 
 /// Limits the log lines about unreachable workers. All workers share this limit, since many can fail at once.
 static LOG: LogLimit = LogLimit::new();

@@ -17,7 +17,8 @@ use tokio::{
 };
 
 use super::{
-    connection::{ConnectionEvent, ConnectionState, Connector, Endpoint, FirstAttempts, WorkerListener},
+    connection::{ConnectionEvent, ConnectionState, Connector, Endpoint, WorkerListener},
+    first_attempts::FirstAttempts,
     observer::WorkerEvent,
     shared::{BREAKER_CHECK_INTERVAL, Shared},
     verdicts::matching,

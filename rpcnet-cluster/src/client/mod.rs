@@ -8,6 +8,7 @@ mod choice;
 mod connection;
 mod connections;
 mod directors;
+mod first_attempts;
 mod hedge;
 mod hedging_by_method;
 #[cfg(feature = "config")]

@@ -19,6 +19,7 @@ mod restarts;
 mod resume;
 mod seeds;
 mod shards;
+mod short_runs;
 mod shutdown;
 mod slots;
 mod test_cluster;
