@@ -59,6 +59,10 @@ impl Offer for Host {
         });
     }
 
+    fn has_stopped(&self) -> bool {
+        self.accounts.life.is_stopped()
+    }
+
     fn stopped(&self) -> BoxFuture<'_, RpcError> {
         Box::pin(self.accounts.life.stopped().map(|()| Client::server_stopped()))
     }

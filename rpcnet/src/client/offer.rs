@@ -14,6 +14,9 @@ pub(crate) trait Offer: Send + Sync {
     /// Starts the serving half of a connection of `client`, if its peer has accepted the offer.
     fn serve(self: Arc<Self>, connection: &Arc<Connection>, client: CallerHandle);
 
+    /// Returns whether the server has stopped.
+    fn has_stopped(&self) -> bool;
+
     /// Waits until the server stops, and returns the error of later calls.
     fn stopped(&self) -> BoxFuture<'_, RpcError>;
 }

@@ -25,6 +25,8 @@ mod cancel;
 mod carriers;
 mod certificates;
 mod client_runtime_shutdown;
+#[cfg(feature = "tcp")]
+mod closed_clients;
 #[cfg(feature = "compression")]
 mod compression;
 mod computed_items;

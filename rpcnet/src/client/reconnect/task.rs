@@ -85,6 +85,13 @@ impl ReconnectTask {
         self.managed.set(Status::Closed(reason));
     }
 
+    /// Returns whether the client is closed or its services' server has stopped. Both end the connection, and another
+    /// thread may do so before it has ended this task.
+    fn is_ending(&self) -> bool {
+        matches!(self.managed.status(), Status::Closed(_))
+            || self.services.as_ref().is_some_and(|services| services.host.has_stopped())
+    }
+
     fn log_loss(&self, reason: &RpcError) {
         if let Some(suppressed) = LOG.next_line("connection lost") {
             let carrier = self.managed.remote().1;
@@ -187,6 +194,7 @@ impl Owner for &mut ReconnectTask {
                 self.managed.set(Status::Closed(error));
                 std::future::pending().await
             }
+            Change::Lost(_) if self.is_ending() => std::future::pending().await,
             Change::Lost(reason) => self.on_lost(reason).await,
             Change::Failed { error, state, retry_at } => self.on_failed(error, state, retry_at),
         }
