@@ -13,10 +13,10 @@ use futures::FutureExt as _;
 use rpcnet::{Client, ClientConfig, Server, ServerConfig, Target};
 use tokio::runtime::{Builder, Runtime};
 
-/// Enough clients that the threads of some take the unusual order.
+/// Enough rounds to hit a race that occurs in every twelfth one.
 const ROUNDS: usize = 100;
 const PIPE_BYTES: usize = 64 << 10;
-/// Longer than any pause before a new attempt.
+/// Longer than the first pause before a new attempt.
 const PREEMPTION_TIME: Duration = Duration::from_secs(2);
 
 /// Returns a target whose streams lead to `server`, and the number of attempts to connect.
@@ -92,4 +92,16 @@ async fn client_of_a_stopped_server_does_not_reconnect() {
         while connection.changed().await.is_some() {}
     }
     assert_eq!(attempts.load(Ordering::SeqCst), ROUNDS);
+}
+
+#[tokio::test]
+async fn client_of_a_stopped_server_makes_no_first_attempt() {
+    let (target, attempts) = counted(start().await);
+    let device = start().await;
+    device.shutdown_now().await;
+    for _ in 0..ROUNDS {
+        let client = device.monitor().start_client(target.clone(), config());
+        assert!(!client.watch_connection().wait_until_connected().await);
+    }
+    assert_eq!(attempts.load(Ordering::SeqCst), 0);
 }

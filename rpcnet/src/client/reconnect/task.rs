@@ -85,8 +85,8 @@ impl ReconnectTask {
         self.managed.set(Status::Closed(reason));
     }
 
-    /// Returns whether the client is closed or its services' server has stopped. Both end the connection, and another
-    /// thread may do so before it has ended this task.
+    /// Returns whether the client is closed or the server of its services has stopped. The task ends soon afterwards,
+    /// but it can run once more, and see that its connection has ended.
     fn is_ending(&self) -> bool {
         matches!(self.managed.status(), Status::Closed(_))
             || self.services.as_ref().is_some_and(|services| services.host.has_stopped())
@@ -155,7 +155,7 @@ impl Owner for &mut ReconnectTask {
     }
 
     async fn dial(&mut self, history: History, answers: &Answers) -> Result<Established, RpcError> {
-        if self.target.is_plugin() && history.has_connected() {
+        if self.is_ending() || (self.target.is_plugin() && history.has_connected()) {
             return std::future::pending().await;
         }
         self.attempted_at = Instant::now();
