@@ -185,8 +185,11 @@ impl Connector {
 
     async fn send(&self, state: ConnectionState) {
         let worker = self.endpoint.id.clone();
-        // This fails only if the client is closed, which also ends this task.
-        let _ = self.events.send(ConnectionEvent { worker, connection_id: self.connection_id, state }).await;
+        let event = ConnectionEvent { worker, connection_id: self.connection_id, state };
+        if self.events.send(event).await.is_err() {
+            // The client is closed, and aborts this task soon.
+            pending().await
+        }
     }
 
     fn with_missing_methods(&self, connection: Arc<Connection>) -> WorkerConnection {

@@ -377,18 +377,24 @@ impl ManagedConnection {
 
     /// Closes the connection immediately, because the worker process at its other end has ended. Calls in flight then
     /// fail without waiting for the loss to be detected.
-    fn end(self) {
+    fn end(mut self) {
+        self.stop_connecting();
         if let Some(connection) = self.state.connection() {
             connection.close(&super::restarted(&self.endpoint.id));
+        }
+    }
+
+    /// Aborts the task. Call this before ending the connection, which the task would replace.
+    fn stop_connecting(&mut self) {
+        if let Some(task) = self.task.take() {
+            task.abort();
         }
     }
 }
 
 impl Drop for ManagedConnection {
     fn drop(&mut self) {
-        if let Some(task) = &self.task {
-            task.abort();
-        }
+        self.stop_connecting();
         if let Some(connection) = self.state.connection().filter(|_| self.endpoint.owns_connections()) {
             connection.drain();
         }
@@ -409,9 +415,14 @@ const EVENTS_MAX: usize = 256;
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::{
+        io,
+        sync::atomic::{AtomicUsize, Ordering},
+        time::Duration,
+    };
 
-    use rpcnet::{ClientConfig, ErrorKind, RpcError};
+    use rpcnet::{ClientConfig, ErrorKind, RpcError, Target};
+    use tokio::{io::DuplexStream, time::sleep};
 
     use super::*;
     use crate::{
@@ -454,6 +465,30 @@ mod tests {
         updates.set([WorkerInfo::at(([127, 0, 0, 1], 9).into())]);
         connections.update_groups();
         assert!(!group.snapshot().unconnected.known, "calls would fail, because there seem to be no workers");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn stops_connecting_once_the_client_takes_no_events() {
+        let attempts = Arc::<AtomicUsize>::default();
+        let counter = Arc::clone(&attempts);
+        let target = Target::from_streams("absent", move || {
+            counter.fetch_add(1, Ordering::Relaxed);
+            std::future::ready(Err::<DuplexStream, _>(io::ErrorKind::NotFound.into()))
+        });
+        let shared = Arc::new(Shared::new(ClientConfig::without_tls().build().expect("valid"), Settings::default()));
+        let (updates, known) = WorkerSink::channel();
+        let mut connections = ConnectionManager::new(Arc::clone(&shared), known, WorkerTracker::new(1));
+        let _group = shared.group(Filter::any());
+        let name = NodeId::new("absent").expect("a name");
+        updates.set([WorkerInfo::from_target(name, target)]);
+        connections.on_workers_changed();
+        connections.update_groups();
+        connections.events.1.recv().await.expect("a failure");
+
+        connections.events.1.close();
+        let before = attempts.load(Ordering::Relaxed);
+        sleep(Duration::from_secs(60)).await;
+        assert_eq!(attempts.load(Ordering::Relaxed), before + 1);
     }
 
     #[tokio::test]
