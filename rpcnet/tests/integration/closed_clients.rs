@@ -13,20 +13,21 @@ use futures::FutureExt as _;
 use rpcnet::{Client, ClientConfig, Server, ServerConfig, Target};
 use tokio::runtime::{Builder, Runtime};
 
-/// Enough rounds to hit a race that occurs in every twelfth one.
+use crate::common::carriers::streams::pipe;
+
+/// Enough rounds to hit a race between threads.
 const ROUNDS: usize = 100;
-const PIPE_BYTES: usize = 64 << 10;
 /// Longer than the first pause before a new attempt.
 const PREEMPTION_TIME: Duration = Duration::from_secs(2);
 
 /// Returns a target whose streams lead to `server`, and the number of attempts to connect.
 fn counted(server: Server) -> (Target, Arc<AtomicUsize>) {
+    let server = Arc::new(server);
     let attempts = Arc::<AtomicUsize>::default();
     let counter = Arc::clone(&attempts);
     let target = Target::from_streams("counted", move || {
         counter.fetch_add(1, Ordering::SeqCst);
-        let (near, far) = tokio::io::duplex(PIPE_BYTES);
-        std::future::ready(server.serve_stream(far, None, None).map(|()| near).map_err(std::io::Error::other))
+        std::future::ready(pipe(&Arc::downgrade(&server)))
     });
     (target, attempts)
 }
