@@ -210,8 +210,10 @@ impl MessageQueue {
     }
 
     /// Appends a message. Discards it if the queue has ended, or if the reader was dropped.
-    pub(crate) fn push(&self, message: Bytes) {
-        self.push_with_overhead(message, 0);
+    ///
+    /// Returns whether the message has woken the reader.
+    pub(crate) fn push(&self, message: Bytes) -> bool {
+        Self::append(self.state.lock(), message, 0, 0)
     }
 
     /// Appends a message that keeps `overhead` bytes allocated in addition to its own.
@@ -240,12 +242,15 @@ impl MessageQueue {
         Self::append(state, frames, 0, message_bytes);
     }
 
-    fn append(mut state: MutexGuard<'_, State>, message: Bytes, overhead: usize, message_bytes: usize) {
+    fn append(mut state: MutexGuard<'_, State>, message: Bytes, overhead: usize, message_bytes: usize) -> bool {
         state.close_batch();
-        if state.append(message, overhead) {
-            state.message_bytes += message_bytes;
-            wake(state.reader.take(), state);
+        if !state.append(message, overhead) {
+            return false;
         }
+        state.message_bytes += message_bytes;
+        let wakes_reader = state.reader.is_some();
+        wake(state.reader.take(), state);
+        wakes_reader
     }
 
     /// Adds frames to the batch, which the reader takes as soon as it has read all earlier messages. The writer must
@@ -276,11 +281,6 @@ impl MessageQueue {
         let mut state = self.state.lock();
         state.demand = Demand::Unknown;
         state.close_batch();
-    }
-
-    /// Returns whether the next message wakes the reader.
-    pub(crate) fn has_waiting_reader(&self) -> bool {
-        self.state.lock().reader.is_some()
     }
 
     /// Offers a shortcut to the writer. Only the first one is used.

@@ -37,15 +37,16 @@ impl LocalStream {
         Poll::Ready(Ok(()))
     }
 
-    pub(crate) fn push_request(&self, message: Bytes) -> Result<(), RpcError> {
+    /// Queues a request, and returns whether it has woken the handler.
+    pub(crate) fn push_request(&self, message: Bytes) -> Result<bool, RpcError> {
         let requests = &self.handler.requests;
         let memory =
             self.meter.as_ref().map(|meter| meter.admit_request(message.len(), requests.bytes())).transpose()?;
-        requests.push(message);
+        let has_woken_handler = requests.push(message);
         if let Some(memory) = memory {
             requests.keep_until_read(memory);
         }
-        Ok(())
+        Ok(has_woken_handler)
     }
 
     /// Returns the next frames of the response. Their memory counts until the next poll.

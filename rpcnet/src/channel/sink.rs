@@ -123,8 +123,8 @@ impl RequestSink {
             SinkTarget::InProcess(LocalHandler { stream, was_waiting, .. }) => {
                 let mut message = Vec::new();
                 encode(&mut self.lists, &mut message)?;
-                *was_waiting = stream.handler.requests.has_waiting_reader();
-                stream.push_request(message.into())
+                *was_waiting = stream.push_request(message.into())?;
+                Ok(())
             }
         }
     }
@@ -212,3 +212,43 @@ fn check_size(length: usize, bytes_max: usize) -> Result<(), RpcError> {
 }
 
 debug_fields!(RequestSink {});
+
+#[cfg(test)]
+mod tests {
+    use std::task::Waker;
+
+    use super::*;
+    use crate::{
+        Context, Metadata,
+        call::{MessageQueue, Origin, StreamingHandler},
+        channel::local_stream::StreamMeter,
+    };
+
+    /// Makes the handler wait at the last moment before a request is queued.
+    struct LateReader(Arc<MessageQueue>);
+
+    impl StreamMeter for LateReader {
+        fn admit_request(&self, _: usize, _: usize) -> Result<Box<dyn Send>, RpcError> {
+            assert!(self.0.poll_next(&task::Context::from_waker(Waker::noop())).is_pending());
+            Ok(Box::new(()))
+        }
+
+        fn has_room_ahead(&self) -> bool {
+            true
+        }
+
+        fn count_responses(&self, _: usize) {}
+    }
+
+    #[test]
+    fn handler_that_begins_to_wait_during_a_push_counts_as_woken() -> Result<(), RpcError> {
+        let requests = Arc::new(MessageQueue::new(1));
+        let context = Context::new("", None, true, Origin::default(), Metadata::default());
+        let handler = StreamingHandler::new(Arc::clone(&requests), Arc::new(MessageQueue::new(1)), context);
+        let stream = LocalStream { handler, meter: Some(Box::new(LateReader(requests))) };
+        let mut sink = RequestSink::in_process(Arc::new(stream), Encoding::default());
+        sink.push(&|_, _| Ok(()))?;
+        assert!(matches!(sink.target, SinkTarget::InProcess(LocalHandler { was_waiting: true, .. })));
+        Ok(())
+    }
+}

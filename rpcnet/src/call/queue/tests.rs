@@ -65,7 +65,7 @@ fn a_batch_that_is_read_early_does_not_keep_its_reserved_memory() {
 fn empty_messages_count_towards_the_limit() {
     let queue = MessageQueue::new(10 * MESSAGE_OVERHEAD_BYTES);
     let pushed = std::iter::repeat_with(|| queue.push(Bytes::new()))
-        .take_while(|()| queue.poll_room(&cx()).is_ready())
+        .take_while(|_| queue.poll_room(&cx()).is_ready())
         .take(1000);
     assert!(pushed.count() < 10);
 }
