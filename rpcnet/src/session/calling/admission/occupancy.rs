@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use super::order::Position;
 
-/// The id of the calls that share a filter.
+/// The id of the calls that share a filter. It is an address, so its order must decide nothing.
 pub(super) type RouteId = usize;
 
 /// The use of one limit. Each call has an amount, and a `T` that is dropped if the call is displaced.
@@ -20,6 +20,12 @@ pub(super) struct Occupancy<T> {
 struct RouteOccupancy<T> {
     used: usize,
     calls: BTreeMap<Position, (usize, T)>,
+}
+
+impl<T> RouteOccupancy<T> {
+    fn last(&self) -> Option<Position> {
+        self.calls.keys().next_back().copied()
+    }
 }
 
 impl<T> Occupancy<T> {
@@ -46,11 +52,12 @@ impl<T> Occupancy<T> {
         true
     }
 
-    /// Returns the last call of the largest route, if that uses more than `amount`.
+    /// Returns the last call of the largest route, if that uses more than `amount`. Among routes of equal size, it is
+    /// the call that would run last.
     fn last_of_route_above(&self, amount: usize) -> Option<(RouteId, Position)> {
-        let (id, largest) = self.routes.iter().max_by_key(|(_, route)| route.used)?;
-        let last = largest.calls.keys().next_back().filter(|_| largest.used > amount)?;
-        Some((*id, *last))
+        let above = self.routes.iter().filter(|(_, route)| route.used > amount);
+        let (id, largest) = above.max_by_key(|(_, route)| (route.used, route.last()))?;
+        Some((*id, largest.last()?))
     }
 
     /// Removes a call. Does nothing if it was displaced.
@@ -72,6 +79,18 @@ mod tests {
 
     use super::*;
     use crate::slots::Rank;
+
+    #[test]
+    fn newest_call_of_equal_routes_is_displaced_whatever_their_ids() {
+        let rank = Rank::new(0, Instant::now());
+        for [older, newer] in [[1, 2], [2, 1]] {
+            let mut occupancy = Occupancy::new(4);
+            for (number, id) in (0..).zip([older, older, newer, newer, 3]) {
+                assert!(occupancy.insert(id, (rank, number), 1, ()));
+            }
+            assert_eq!((occupancy.routes[&older].used, occupancy.routes[&newer].used), (2, 1));
+        }
+    }
 
     #[test]
     fn limit_holds_and_each_route_gets_its_share() {
