@@ -60,6 +60,11 @@ mod tests {
     }
 
     #[test]
+    fn chunks_have_the_released_bytes() {
+        assert_eq!(wrap(b"abc"), b"\xffrpc\x00\x03abc\xffrpc");
+    }
+
+    #[test]
     fn data_survives_any_division_of_the_output() {
         let parts = [b"first".to_vec(), MARK.to_vec(), vec![7; DATA_BYTES_MAX]];
         let output: Vec<u8> = parts.iter().flat_map(|data| wrap(data)).collect();

@@ -20,7 +20,8 @@
 //! | `identity.key` | `openssl rand -hex 32`, as the documentation advises |
 //! | `ca.pem`, `server*.pem` | the folder `certs`, which has the same certificates in both commits |
 //! | `client*.pem` | a self-signed certificate, valid from 2020 to 2100 |
-//! | `*.toml` | every key that the commit accepts, and no earlier one |
+//! | `97f005a3/defaults.toml` | the defaults in the book's reference |
+//! | other `*.toml` | every key that the commit accepts, and no earlier one |
 //!
 //! The tests of `rpcnet-cli` read the files that only the command uses.
 //!
@@ -38,6 +39,7 @@ mod settings;
 mod shop;
 mod snapshots;
 mod source_0e9b6484;
+mod source_97f005a3;
 mod source_a0e7e6cb;
 
 use std::path::{Path, PathBuf};

@@ -170,6 +170,30 @@ fn every_key_that_0e9b6484_has_added_is_loaded() -> TestResult {
 }
 
 #[test]
+fn every_key_that_97f005a3_has_added_is_loaded() -> TestResult {
+    let file = path("97f005a3/rpcnet.toml");
+    let server = ServerConfig::development()
+        .with_memory_budget(200 * MIB)
+        .with_probe_addr("127.0.0.1:7481")
+        .with_tcp_only(true)
+        .with_unix_socket_mode(0o660);
+    assert_same(&ServerConfig::from_file(&file)?, &server);
+    let config = ClientConfig::development().build()?;
+    let client = ClusterClient::builder(StaticWorkers::new([]), config.clone()).with_abort_on_node_failure(true);
+    assert_same(&ClusterClient::from_file(StaticWorkers::new([]), config, file)?, &client);
+    Ok(())
+}
+
+#[test]
+fn omitted_keys_have_their_released_defaults() -> TestResult {
+    let file = path("97f005a3/defaults.toml");
+    assert_same(&ServerConfig::from_file(&file)?, &ServerConfig::builder());
+    assert_same(&ClientConfig::from_file(&file)?, &ClientConfig::builder());
+    assert_eq!(ClientConfig::development().build()?.timeout(), Duration::from_secs(30));
+    Ok(())
+}
+
+#[test]
 fn every_key_of_a_node_is_loaded() -> TestResult {
     let mut keyring = Keyring::new(read("642d6944/cluster.key")?.parse()?);
     keyring.install(read("5fea051/cluster.key")?.parse()?)?;
