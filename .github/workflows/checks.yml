@@ -20,22 +20,22 @@ jobs:
     container: rust:1.95-bookworm
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           # The checks of compatibility build released commits.
           fetch-depth: 0
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v6
         with:
           node-version: 20
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: |
             ~/.cache/rpcnet
             /usr/local/cargo/registry
           key: >-
             run-${{ hashFiles('rust-toolchain.toml', '.cargo/config.toml') }}-${{ hashFiles('Cargo.*', '.ci/**',
-            'clients/common.sh', 'clients/*/test', 'testing/conformance/**', 'testing/compatibility/releases.txt') }}
+            'clients/common.sh', 'clients/*/test', 'testing/compatibility/releases.txt') }}
           restore-keys: run-${{ hashFiles('rust-toolchain.toml', '.cargo/config.toml') }}-
       - run: .ci/install
       - run: .ci/run
@@ -55,7 +55,7 @@ jobs:
     steps:
       # Tests compare files byte by byte.
       - run: git config --global core.autocrlf false
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: rustup toolchain install
       - run: cargo test --package "rpcnet*" --locked --no-fail-fast
 
@@ -68,24 +68,24 @@ jobs:
       options: --privileged
     timeout-minutes: 360
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           fetch-depth: 0
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v6
         with:
           node-version: 20
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/install release
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: |
             ~/.cache/rpcnet/releases
-            ~/.cache/rpcnet/cargo-semver-checks-*
-          key: release-${{ hashFiles('Cargo.*', 'testing/conformance/**', 'testing/compatibility/releases.txt') }}
+            ~/.cache/rpcnet/cargo-public-api
+          key: release-${{ hashFiles('testing/compatibility/api', 'testing/compatibility/releases.txt') }}
           restore-keys: release-
       - run: .ci/release
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         if: always()
         with:
           name: logs
