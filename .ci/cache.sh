@@ -33,13 +33,16 @@ fill_once() {
 # Makes the build folder $1 safe for this checkout. Cargo compares only modification times, and tests contain the path
 # of their checkout, so only the dependencies of another checkout's build can stay.
 claim_build_folder() {
-  local checkout
+  local checkout fingerprints
   # The inode and its time of birth tell clones at the same path apart.
   checkout="$PWD $(stat --format '%i %w' .git)"
   if has_key "$1/checkout" "$checkout"; then return; fi
   rm -rf "${1:?}"/{checkout,tmp,tests}
-  CARGO_TARGET_DIR=$1 cargo clean --workspace --locked --quiet
   mkdir -p "$1"
+  # Clippy and the builds for other systems have folders within this one.
+  find "$1" -maxdepth 4 -path '*/debug/.fingerprint' | while read -r fingerprints; do
+    CARGO_TARGET_DIR=${fingerprints%/debug/*} cargo clean --workspace --locked --quiet
+  done
   echo "$checkout" >"$1/checkout"
 }
 

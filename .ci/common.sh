@@ -60,9 +60,27 @@ require() {
   [ -z "$program" ] || fail "$program is not installed: run .ci/install, or '.ci/install release' for .ci/release"
 }
 
-# Builds all programs, and names their folder in $BINARIES. With `--tests`, the dependencies have the same features as
-# in `cargo test --workspace`, and are not built again.
+# Starts the calling script $1 again with the arguments $2..., once no other script uses the cache.
+take_turn() {
+  [ "${LOCKED_CACHE:-}" != "$cache" ] || return 0
+  flock --nonblock "$cache/run.lock" true || echo "waiting for another .ci/run or .ci/release, which uses $cache"
+  clean_up
+  # With `--close`, a process that outlives its test does not keep the lock.
+  LOCKED_CACHE=$cache exec flock --close "$cache/run.lock" bash "$@"
+}
+
+# Builds in the cache, unless $CARGO_TARGET_DIR is set.
+choose_build_folder() {
+  # Cargo never deletes the builds of earlier versions and settings.
+  local gib_max=30
+  [ -z "${CARGO_TARGET_DIR:-}" ] || return 0
+  export CARGO_TARGET_DIR=$cache/target
+  limit_size "$CARGO_TARGET_DIR" "$gib_max"
+}
+
+# Builds all programs, and names their folder in $BINARIES. With the one test, all crates have the same features and
+# settings as in `cargo test --workspace`, and are not built again.
 build_programs() {
-  cargo build --workspace --bins --tests --locked
+  cargo build --workspace --bins --test strict_lints --locked
   export BINARIES=${CARGO_TARGET_DIR:-$PWD/target}/debug
 }

@@ -47,6 +47,20 @@ use_cached_programs() {
   } 9>"$folder.lock"
 }
 
+# Builds the CLI and the test servers of `$commit` from its own source, and writes them into the folder $1.
+build_own_programs() {
+  local source=$scratch/source programs=(rpcnet languages conformance)
+  step "build ${commit:?}"
+  mkdir "$source"
+  git archive "$commit" | tar -x -C "$source"
+  # The build shares the tree's dependencies. The path of the wrapper keeps the packages of both workspaces apart.
+  printf '#!/bin/sh\nexec "$@"\n' >"$source/wrapper"
+  chmod +x "$source/wrapper"
+  RUSTC_WORKSPACE_WRAPPER=$source/wrapper CARGO_BUILD_BUILD_DIR=$tree_build cargo build --quiet --locked --workspace \
+    --manifest-path "$source/Cargo.toml" --target-dir "$source/target" "${programs[@]/#/--bin=}" --test evolution
+  (cd "$source/target/debug" && cp "${programs[@]}" "$1")
+}
+
 # Copies the tree to `$copy`, and replaces the paths $2... with those of the commit $1. Only the files that differ from
 # the tree's get a new modification time.
 copy_tree_with() {
@@ -69,26 +83,32 @@ copy_tree_with() {
 # Gives `$copy` a copy of the tree's build, so that cargo compiles only the replaced files. In the tree's own build
 # directory, it would later take their programs for those of the tree.
 copy_build() {
+  local file
   export CARGO_TARGET_DIR=$copy/target
-  mkdir -p "$CARGO_TARGET_DIR/debug"
-  [ -d "$tree_build/debug/deps" ] || return 0
-  cp -a --reflink=auto "$tree_build"/debug/{.fingerprint,build,deps} "$CARGO_TARGET_DIR/debug"
+  mkdir -p "$CARGO_TARGET_DIR/debug/deps"
+  (cd "$tree" && cargo build --workspace --bins --test strict_lints --locked --target-dir "$tree_build" \
+    --message-format json-render-diagnostics) | jq -r '.filenames[]?' >"$scratch/artifacts"
+  cp -a --reflink=auto "$tree_build"/debug/{.fingerprint,build} "$CARGO_TARGET_DIR/debug"
+  # Without the tests and the builds with other settings, which are many times larger.
+  while read -r file; do
+    case $file in
+      "$tree_build"/debug/deps/*) echo "$file" ;;
+      *) find "$tree_build/debug/deps" -samefile "$file" ;;
+    esac
+  done <"$scratch/artifacts" | xargs -d '\n' cp -a --reflink=auto -t "$CARGO_TARGET_DIR/debug/deps"
 }
 
-# Creates the workspace $scratch/$1 with the one member `member`, whose files the caller writes. $1 is `tree` or the
-# hash of a commit. Dependencies with `workspace = true` are the crates of $1, and the tree's versions of all others.
-# Sets `workspace`, and `source` to the directory of these crates.
+# Creates the workspace $scratch/$1 with the one member `member`, whose files the caller writes. $1 is the hash of a
+# commit. Dependencies with `workspace = true` are the crates of $1, and the tree's versions of all others.
+# Sets `workspace`.
 #
 # Cargo tells packages apart by name, version and path within the workspace, and notices changes only by modification
 # times, which are old in an archive. A commit is therefore extracted into a directory with its hash as the name.
 create_workspace() {
-  workspace=$scratch/$1 source=$tree
-  mkdir -p "$workspace/member"
-  if [ "$1" != tree ]; then
-    source=$workspace/$1
-    mkdir "$source"
-    git archive "$1" | tar -x -C "$source"
-  fi
+  workspace=$scratch/$1
+  local source=$workspace/$1
+  mkdir -p "$workspace/member" "$source"
+  git archive "$1" | tar -x -C "$source"
   cp Cargo.lock "$workspace"
   {
     printf '[workspace]\nresolver = "3"\nmembers = ["member"]\nexclude = ["%s"]\n\n' "$1"

@@ -258,8 +258,7 @@ async fn until_formed(members: &Members) {
 
 #[test]
 fn only_the_side_with_most_voters_has_a_quorum() {
-    let seeds = std::env::var("SIMULATION_SEEDS").map_or(4, |seeds| seeds.parse().expect("a number"));
-    for seed in 0..seeds {
+    for seed in simulation_tests::seeds_or(0..4) {
         let members = Members::default();
         mixed_cluster(seed, seed % 2 == 0, &members).run(async move |cluster| {
             until_formed(&members).await;

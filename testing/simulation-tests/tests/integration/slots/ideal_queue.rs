@@ -43,7 +43,7 @@ fn join(workers: usize) -> Situation {
 /// Random arrivals at 80% load. One call in ten takes a second, and the others 100 to 300 ms.
 fn mixed(workers: usize, calls: usize) -> Situation {
     const MEAN_MS: f64 = 280.0;
-    let mut random = StdRng::seed_from_u64(1);
+    let mut random = StdRng::seed_from_u64(1 + simulation_tests::first_seed());
     let mut arrival = 0.0;
     let calls = (0..calls).map(|_| {
         arrival -= (1.0 - random.random::<f64>()).ln() * MEAN_MS / (0.8 * workers as f64);
