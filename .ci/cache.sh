@@ -40,8 +40,9 @@ claim_build_folder() {
   rm -rf "${1:?}"/{checkout,tmp,tests}
   mkdir -p "$1"
   # Clippy and the builds for other systems have folders within this one.
-  find "$1" -maxdepth 4 -path '*/debug/.fingerprint' | while read -r fingerprints; do
-    CARGO_TARGET_DIR=${fingerprints%/debug/*} cargo clean --workspace --locked --quiet
+  find "$1" -maxdepth 4 -name .fingerprint -prune | while read -r fingerprints; do
+    CARGO_TARGET_DIR=${fingerprints%/*/*} cargo clean --workspace --locked --quiet
+    CARGO_TARGET_DIR=${fingerprints%/*/*} cargo clean --workspace --locked --quiet --release
   done
   echo "$checkout" >"$1/checkout"
 }

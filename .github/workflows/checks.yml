@@ -85,6 +85,7 @@ jobs:
           key: release-${{ hashFiles('testing/compatibility/api', 'testing/compatibility/releases.txt') }}
           restore-keys: release-
       - run: .ci/release
+      - run: .ci/release --stalest 90
       - uses: actions/upload-artifact@v6
         if: always()
         with:

@@ -60,7 +60,12 @@ def describe(path: str, file: Path, definition: ast.stmt | None) -> Iterator[str
             yield f"{path} = {ast.unparse(default)}"
         case ast.ClassDef():
             for base in definition.bases:
-                yield from describe(path, *resolve(file, ast.unparse(base).split("[")[0]))
+                name = ast.unparse(base).split("[")[0]
+                yield from describe(path, *resolve(file, name))
+                if not name.startswith("_"):
+                    yield f"{path} extends {name}"
+            attributes = (name_of(node).partition(".") for node in ast.walk(definition))
+            yield from (f"{path}.{name}" for owner, _, name in attributes if owner == "self" and is_public(name))
             for member in definition.body:
                 if is_public(name_of(member)):
                     yield from describe(f"{path}.{name_of(member)}", file, member)
