@@ -7,14 +7,14 @@ pub use core::{
     clone::Clone,
     fmt::{Debug, Formatter, Result as FmtResult},
     future::Future,
-    marker::{Send, Sync},
+    marker::{Send, Sized, Sync},
     option::Option,
     result::Result,
     time::Duration,
 };
-pub use std::{convert::Into, future::pending, sync::Arc};
+pub use std::{boxed::Box, convert::Into, future::pending, string::String, sync::Arc, vec::Vec};
 
-pub use futures::FutureExt;
+pub use futures::{FutureExt, Stream, stream::Pending as NoStream};
 pub use rpcnet_macros::generated;
 
 #[cfg(feature = "schemars")]
@@ -24,24 +24,33 @@ pub use crate::reflection::internal::{Describer, Schema};
 pub use crate::{
     __blocking_client as blocking_client, __blocking_connect as blocking_connect, __capture as capture,
     __classify as classify, __client as client, __connect as connect, __declared as declared, __describe as describe,
-    __forward as forward, __lock as lock, __methods as methods, __register_errors as register_errors,
-    __server as server, BlockingCallResult, BlockingResponses, CallError, CallResult, CapturedMetadata, Client,
-    ClientConfig, Metadata, Method, MethodResult, PlainBlockingResponses, PlainResponseStream, Requests,
-    ResponseStream, RpcError, ServiceDescriptor, StreamingCallResult, Target,
+    __forward as forward, __is_sized as is_sized, __lock as lock, __methods as methods, __probe as probe,
+    __probes as probes, __register_errors as register_errors, __server as server, BlockingCallResult,
+    BlockingResponses, CallError, CallResult, CapturedMetadata, Client, ClientConfig, Metadata, Method, MethodResult,
+    PlainBlockingResponses, PlainResponseStream, Requests, ResponseStream, RpcError, ServiceDescriptor,
+    StreamingCallResult, Target,
     call::{
         error_traits::{Implemented, NotImplemented, RegisterErrors, register as register_error},
         returned::{Classified, Classify, Declared, DeclaredError, NoError, NotResult, Plain, ReturnType},
+        sent_error::{Detected, Named, OtherError, Replace, replace, replace_items},
         signature::{AroundStream, Checked, ErrorOf, MethodOf, OutputOf, OwnStream, Signature},
     },
     channel::{
-        Caller, Channel,
+        Caller, Calls, Channel, Remote,
+        as_declared::{Available, Conversion, Converted},
         plain::received,
         resume::{ResumeCursor, ResumePosition},
     },
-    codec::{Wire, advice},
-    forward::{Forward, ForwardedCall, ForwardedReply, Route, forward_to, forward_with},
+    codec::{Wire, advice, borrowed},
+    fallible_requests,
+    forward::{Forward, ForwardedCall, ForwardedReply, Forwarder, Route, forward_to, forward_with},
+    generated::obstacles,
     reflection::internal::{Described, LockError, check_lock},
-    service::{EncodedCall, Reply, Service, Serving},
+    returned::{Sent, SentError},
+    service::{
+        EncodedCall, Reply, Service, Serving, Shared,
+        supertraits::{self, Serve, ServiceTrait, Supertraits},
+    },
 };
 #[cfg(not(browser))]
 pub use crate::{BlockingRequests, ServerConfig, channel::blocking::Blocking, server::serve};

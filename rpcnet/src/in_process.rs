@@ -57,9 +57,11 @@ impl InProcess {
     /// Creates a channel to `service`.
     pub fn new<S: Service>(service: S) -> Self {
         let mut router = Router::default();
-        // This fails only for duplicate services or methods, and there is only one service, whose methods are unique.
-        let added = router.add_service(service);
-        debug_assert!(added.is_ok(), "a single service can't be a duplicate: {added:?}");
+        // This fails only if two supertraits have a common one, and restrict it with different `allow`s.
+        if let Err(error) = router.add_service(service).and_then(|()| router.add_supertraits()) {
+            tracing::error!("the in-process channel has no services: {error}");
+            router = Router::default();
+        }
         let properties = Properties::new(ResponseLimits { message_bytes_max: usize::MAX, ..ResponseLimits::DEFAULT });
         Self { router: Arc::new(router), properties, identity: None, user: None, data: ConnectionData::new() }
     }

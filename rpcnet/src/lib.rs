@@ -153,7 +153,8 @@ pub use codec::Wire;
 // These traits are not in a hidden module, so that rustc prints only their names instead of full paths.
 #[doc(hidden)]
 pub use codec::advice::{
-    ApplicationError, CallMetadata, ChannelEnd, ContextArgument, ForeignType, HandlerState, RemoteObject, Wrapper,
+    ApplicationError, BorrowingType, CallMetadata, ChannelEnd, ContextArgument, ForeignType, HandlerState,
+    RemoteObject, StreamAlias, Wrapper,
 };
 pub use config::{ClientConfig, ClientConfigBuilder};
 #[cfg(not(browser))]
@@ -176,8 +177,8 @@ pub use in_process::InProcess;
 ///   one for each [`RoutedCall`].
 /// - `GreetingClient`, the typed client. `GreetingClient::connect(target, config)` opens a connection, and
 ///   `GreetingClient::new(channel)` uses an existing [`Client`] or another [`Channel`], which [`AnyChannel`] can
-///   hide. It can be cloned, and its futures are `'static`. A method of the service that is named `connect` replaces
-///   that constructor.
+///   hide. It can be cloned, and its futures borrow only their arguments. A method of the service that is named
+///   `connect` replaces that constructor.
 /// - `GreetingMethods`, the descriptors of the methods.
 ///
 /// # Methods
@@ -196,7 +197,7 @@ pub use in_process::InProcess;
 /// client's error is then an [`RpcError`], and its stream a [`PlainResponseStream`]. A stream may also have only one of
 /// its two `Result`s. With [`HandlerError`] as `E`, `?` accepts any error. Methods can have default bodies.
 ///
-/// Methods have up to 16 arguments. The arguments, `T` and `E` must be owned types that derive serde's `Serialize` and
+/// Methods have up to 16 arguments, which may be borrowed. The arguments, `T` and `E` derive serde's `Serialize` and
 /// `Deserialize`. The client's methods have the same arguments, and return the handler's error as a
 /// [`CallError<E>`](CallError). Documentation, `#[deprecated]`, `#[cfg]` and lint levels also apply to the generated
 /// items.
@@ -204,6 +205,16 @@ pub use in_process::InProcess;
 /// Arguments and the fields of structs are encoded with their names, so client and server may have different versions
 /// of the service. Unknown arguments and fields are ignored. Missing ones are `None`, or the default of a field with
 /// `#[serde(default)]`.
+///
+/// # Existing traits
+///
+/// With `#[async_trait]` below this attribute, or with the option `implement`, the client implements the trait, if its
+/// errors convert from [`RpcError`]. It then fits where callers expect an `Arc<dyn Greeting>` or an `impl Greeting`.
+///
+/// - `anyhow::Error`, `eyre::Report` and `Box<dyn Error>` are sent as a [`HandlerError`]. The server logs their text,
+///   and also the variants of an enum that have `#[serde(skip)]`.
+/// - A returned stream may be boxed, and synchronous methods stay local.
+/// - Supertraits that are such services are served too, and [`Remote`] calls them.
 ///
 /// # Options
 ///
@@ -213,6 +224,8 @@ pub use in_process::InProcess;
 /// | `allow = "spiffe://prod/gateway"` | the clients that may call those methods that have no `allow` of their own |
 /// | `lock = "schema.lock"` | a file with the released version of the service, relative to the root of your crate. Changes that break its clients are compile errors, or fail a generated test |
 /// | `blocking` | also generates a [client that needs no runtime](#blocking-clients) |
+/// | `error = MyError` | the type that is sent for an error that is foreign, an associated type or a type parameter |
+/// | `implement` | the client and [`Remote`] [implement the trait](#existing-traits); `implement(client)`, `implement(remote)` and `implement()` select among them |
 /// | `crate = "path"` | the path of this crate (default: `::rpcnet`) |
 /// | `client`, `server`, `handler`, `methods = "Name"` | names for the generated items, if the default ones are taken |
 ///
@@ -224,6 +237,9 @@ pub use in_process::InProcess;
 /// | `timeout = "250ms"` | the default timeout; units are `us`, `ms`, `s`, `m` and `h` |
 /// | `no_cancel` | the handler runs to completion, even if the call is cancelled or its deadline passes; its own calls do not inherit the deadline |
 /// | `rename = "greet"` | the name of the method on the wire |
+/// | `skip` | the method is no part of the service |
+/// | `stream` | the method returns an alias of a boxed stream |
+/// | `error = MyError` | the type that is sent for the error of this method |
 ///
 /// `allow` takes a URI, all URIs below a path (`"spiffe://prod/*"`), a DNS name, or several of them:
 /// `allow("a.example", "b.example")`. The server must [verify client
@@ -323,7 +339,7 @@ pub mod channels {
     pub use crate::server::{Peer, ServerChannel};
     pub use crate::{
         call::CapturedMetadata,
-        channel::{InterceptedAttempts, InterceptedChannel, RemoteCaller},
+        channel::{InterceptedAttempts, InterceptedChannel, Remote, RemoteCaller},
         client::{ConnectionState, ConnectionWatch},
         forward::RoutedCall,
     };

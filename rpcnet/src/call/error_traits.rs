@@ -14,7 +14,8 @@ use std::{
 
 use parking_lot::RwLock;
 
-use crate::proto::ErrorClass;
+use super::handler_error::chain;
+use crate::{input::peer_text::printable, proto::ErrorClass};
 
 /// An application error that tells whose fault it is.
 ///
@@ -63,6 +64,7 @@ impl<E: ClassifiedError + ?Sized> ClassifiedError for Box<E> {
 
 /// The implementations of the optional traits for `E`.
 struct ErrorTraits<E> {
+    debug: Option<fn(&E) -> &dyn Debug>,
     display: Option<fn(&E) -> &dyn Display>,
     error: Option<fn(&E) -> &dyn Error>,
     class: Option<fn(&E) -> &dyn ClassifiedError>,
@@ -98,13 +100,28 @@ pub(super) fn log_text<E: 'static>(error: &E) -> Option<String> {
     registered::<E, _>(|traits| traits.class).and_then(|classified| classified(error).text_for_logs())
 }
 
-/// Detects whether the concrete type `E` implements `Display`, `Error` and [`ClassifiedError`].
+/// Returns all that an error tells: its messages and sources, or else its `Display` or `Debug` text.
+#[cold]
+pub(super) fn full_text<E: 'static>(error: &E) -> Option<String> {
+    match registered::<E, _>(|traits| Some((traits.error, traits.display, traits.debug)))? {
+        (Some(as_error), ..) => Some(chain(as_error(error))),
+        (_, Some(display), _) => Some(printable(&display(error).to_string())),
+        (.., debug) => Some(printable(&format!("{:?}", debug?(error)))),
+    }
+}
+
+/// Detects whether the concrete type `E` implements `Debug`, `Display`, `Error` and [`ClassifiedError`].
 ///
 /// Rust prefers inherent constants to a trait's constants. So `Implemented::<E>::DISPLAY` is the inherent constant if
 /// `E` implements `Display`. Otherwise, that constant does not exist, and the one of [`NotImplemented`] is used. The
-/// same applies to `ERROR` and `CLASS`.
+/// same applies to the other constants.
 #[doc(hidden)]
 pub struct Implemented<E>(PhantomData<E>);
+
+impl<E: Debug + 'static> Implemented<E> {
+    /// The conversion to `dyn Debug`.
+    pub const DEBUG: Option<fn(&E) -> &dyn Debug> = Some(|error| error);
+}
 
 impl<E: Display + 'static> Implemented<E> {
     /// The conversion to `dyn Display`.
@@ -124,6 +141,8 @@ impl<E: ClassifiedError + 'static> Implemented<E> {
 /// Provides the constants of [`Implemented`] for types that do not implement the traits.
 #[doc(hidden)]
 pub trait NotImplemented<E: 'static> {
+    /// `None`, because `E` does not implement `Debug`.
+    const DEBUG: Option<fn(&E) -> &dyn Debug> = None;
     /// `None`, because `E` does not implement `Display`.
     const DISPLAY: Option<fn(&E) -> &dyn Display> = None;
     /// `None`, because `E` does not implement `Error`.
@@ -137,11 +156,12 @@ impl<E: 'static> NotImplemented<E> for Implemented<E> {}
 /// Registers the implementations that `E` has.
 #[doc(hidden)]
 pub fn register<E: 'static>(
+    debug: Option<fn(&E) -> &dyn Debug>,
     display: Option<fn(&E) -> &dyn Display>,
     error: Option<fn(&E) -> &dyn Error>,
     class: Option<fn(&E) -> &dyn ClassifiedError>,
 ) {
-    REGISTERED.write().insert(TypeId::of::<E>(), Box::new(ErrorTraits { display, error, class }));
+    REGISTERED.write().insert(TypeId::of::<E>(), Box::new(ErrorTraits { debug, display, error, class }));
 }
 
 /// Registers the optional implementations of a service's error types. Generated code implements this trait for the
@@ -171,8 +191,8 @@ macro_rules! __register_errors {
                 REGISTER.call_once(|| {$(
                     $(#[$cfg])*
                     {
-                        type Implemented = $crate::__private::Implemented<$crate::__private::ErrorOf<$method, $index>>;
-                        $crate::__private::register_error(Implemented::DISPLAY, Implemented::ERROR, Implemented::CLASS);
+                        type Traits = $crate::__private::Implemented<$crate::__private::ErrorOf<$method, $index>>;
+                        $crate::__private::register_error(Traits::DEBUG, Traits::DISPLAY, Traits::ERROR, Traits::CLASS);
                     }
                 )*});
             }

@@ -4,6 +4,7 @@ use std::{
     error::Error,
     fmt::{self, Write as _},
     iter,
+    panic::AssertUnwindSafe,
     sync::Arc,
 };
 
@@ -94,13 +95,26 @@ impl HandlerError {
         self.message.as_str()
     }
 
+    /// Returns the failure of the call, if this error comes from a client that implements its trait, and not from the
+    /// handler.
+    pub fn rpc_error(&self) -> Option<&RpcError> {
+        self.message.failed_call.as_ref().map(|error| &error.0)
+    }
+
+    /// Creates an error that shows the failure of a call in this process. If a handler returns it, it is unexpected.
+    pub(crate) fn of_failed_call(error: RpcError) -> Self {
+        let mut message = ErrorMessage::unexpected(&error);
+        message.failed_call = Some(Arc::new(AssertUnwindSafe(error)));
+        Self { class: ErrorClass::Internal, message }
+    }
+
     /// Returns the message with its cause, for another error type with the same behaviour.
     #[doc(hidden)]
     pub fn into_message(self) -> ErrorMessage {
         self.message
     }
 
-    fn from_error(error: &(dyn Error + 'static)) -> Self {
+    pub(super) fn from_error(error: &(dyn Error + 'static)) -> Self {
         match error.downcast_ref::<RpcError>().filter(|error| error.is_of_requests()) {
             Some(error) if error.kind() == ErrorKind::Overloaded => Self::unavailable(error.to_string()),
             Some(error) => Self::invalid(error.to_string()),
@@ -123,7 +137,10 @@ impl ClassifiedError for HandlerError {
 
 impl fmt::Display for HandlerError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.message())
+        match self.rpc_error() {
+            Some(error) => error.fmt(f),
+            None => f.write_str(self.message()),
+        }
     }
 }
 
@@ -137,21 +154,18 @@ pub struct ErrorMessage {
     text: String,
     /// The messages of the error and its sources. `Debug` omits them, because handlers pass its output on to callers.
     cause: Option<Arc<str>>,
+    /// The wrapper keeps the auto traits of [`HandlerError`]. The error never changes.
+    failed_call: Option<Arc<AssertUnwindSafe<RpcError>>>,
 }
 
 impl ErrorMessage {
     /// Creates a message without a cause.
     pub fn new(text: String) -> Self {
-        Self { text, cause: None }
+        Self { text, cause: None, failed_call: None }
     }
 
     fn unexpected(error: &(dyn Error + 'static)) -> Self {
-        let mut cause = printable(&error.to_string());
-        for source in iter::successors(error.source(), |&error| error.source()).take(SOURCES_MAX) {
-            // Writing to a string cannot fail.
-            let _ = write!(cause, ": {}", printable(&source.to_string()));
-        }
-        Self { text: UNEXPECTED.to_owned(), cause: Some(cause.into()) }
+        Self { cause: Some(chain(error).into()), ..Self::new(UNEXPECTED.to_owned()) }
     }
 
     /// Returns the text for the caller.
@@ -186,13 +200,26 @@ impl Eq for ErrorMessage {}
 
 impl fmt::Debug for ErrorMessage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.text.fmt(f)
+        match &self.failed_call {
+            Some(error) => error.to_string().fmt(f),
+            None => self.text.fmt(f),
+        }
     }
+}
+
+/// Returns the messages of an error and of its sources, for a log.
+pub(super) fn chain(error: &dyn Error) -> String {
+    let mut chain = printable(&error.to_string());
+    for source in iter::successors(error.source(), |&error| error.source()).take(SOURCES_MAX) {
+        // Writing to a string cannot fail.
+        let _ = write!(chain, ": {}", printable(&source.to_string()));
+    }
+    chain
 }
 
 /// Makes an unexpected error the cause of the current call, and logs it.
 #[cold]
-fn report(cause: &Arc<str>) {
+pub(super) fn report(cause: &Arc<str>) {
     static LOG: LogLimit = LogLimit::new();
     Cause::set_unexpected(cause);
     let context = Context::current();

@@ -30,6 +30,7 @@ mod reply;
 mod response;
 pub(crate) mod retry;
 pub(crate) mod returned;
+pub(crate) mod sent_error;
 pub(crate) mod signature;
 mod streaming;
 mod streams;

@@ -2,7 +2,10 @@
 
 use bytes::Bytes;
 
-use super::{Context, Metadata};
+use super::{
+    Context, Metadata, error_traits,
+    handler_error::{chain, report},
+};
 use crate::{
     RpcError,
     codec::{self, Payload, Scratch},
@@ -65,7 +68,7 @@ impl Reply {
         Self::status(if status.has_run() == Some(true) { Status::ResponseDiscarded } else { status }, "")
     }
 
-    /// Encodes a value or an error of the handler.
+    /// Encodes a value of the handler.
     pub(crate) fn encode<T: Payload>(status: Status, value: &T, encoding: Encoding) -> Self {
         match encoding {
             Encoding::MessagePack | Encoding::Rows => {
@@ -80,8 +83,31 @@ impl Reply {
         let mut scratch = Scratch::take();
         match encode(&mut scratch.bytes) {
             Ok(()) => Self::new(status, Message::Scratch(scratch)),
-            Err(error) => Self::status(Status::Internal, error.to_string()),
+            Err(failure) => Self::not_encoded(&failure, None),
         }
+    }
+
+    /// Encodes an error of the handler. If it is a variant with `#[serde(skip)]`, the server's log gets it instead.
+    pub(super) fn encode_error<E: Payload + 'static>(error: &E, encoding: Encoding) -> Self {
+        let mut scratch = Scratch::take();
+        let encoded = match encoding {
+            // Without rows, because interceptors see the encoded error, and can pass it on to other peers.
+            Encoding::MessagePack | Encoding::Rows => codec::encode(error, &mut scratch.bytes),
+            #[cfg(feature = "json")]
+            Encoding::Json => codec::json::encode(error, &mut scratch.bytes),
+        };
+        match encoded {
+            Ok(()) => Self::new(Status::Application(error_traits::class(error)), Message::Scratch(scratch)),
+            Err(failure) => Self::not_encoded(&failure, error_traits::full_text(error)),
+        }
+    }
+
+    /// Logs why a result cannot be sent, with the text of the handler's error, and returns the reply in its place.
+    #[cold]
+    pub(super) fn not_encoded(failure: &RpcError, handler_error: Option<String>) -> Self {
+        let reason = chain(failure);
+        report(&handler_error.map_or_else(|| reason.clone(), |error| format!("{error} ({reason})")).into());
+        Self::status(Status::Internal, failure.to_string())
     }
 
     /// Adds the metadata that the current handler has set.

@@ -14,7 +14,7 @@ use std::any::TypeId;
 
 use super::{
     MethodResult, Reply, Streaming,
-    error_traits::{self, RegisterErrors},
+    error_traits::RegisterErrors,
     returned::{Declared, NoError},
 };
 use crate::{
@@ -214,9 +214,7 @@ impl<T: Payload, E: Payload + 'static> WireOutcome for Result<T, E> {
     fn error_reply(error: E, encoding: Encoding) -> Reply {
         // Encoding a `HandlerError` replaces this with its message.
         super::cause::Cause::set_message(super::error_name::describe(&error));
-        // Interceptors see the encoded error, and can pass it on to other peers.
-        let encoding = if encoding == Encoding::Rows { Encoding::MessagePack } else { encoding };
-        Reply::encode(Status::Application(error_traits::class(&error)), &error, encoding)
+        Reply::encode_error(&error, encoding)
     }
 
     fn decode_value(message: Cursor<'_>, lists: &mut ReceivedLists, limits: ResponseLimits) -> Result<T, RpcError> {
@@ -234,5 +232,5 @@ impl<T: Payload, E: Payload + 'static> WireOutcome for Result<T, E> {
 
 #[cold]
 fn item_not_encoded(error: RpcError) -> Reply {
-    Reply::status(Status::Internal, error.to_string())
+    Reply::not_encoded(&error, None)
 }

@@ -15,7 +15,7 @@ use crate::{
         Callee, Encode, MessageQueue,
         signature::{ArgumentsOf, OutputOf, RequestOf, RequestTypes, Signature, WireOutcome},
     },
-    codec::{self, Arguments, Cursor, ReceivedLists, ResponseLimits},
+    codec::{self, Arguments, Cursor, ReceivedLists, ResponseLimits, SentArguments, StandsFor, ValueMemory},
     proto::Encoding,
     reflection::internal::CalledSchema,
 };
@@ -89,8 +89,17 @@ impl<C: Channel> Caller<C> {
         self.clone().call::<_, OutputOf<S, METHOD>>(S::DESCRIPTOR, schema, S::register_errors, arguments)
     }
 
+    /// Calls a unary method with arguments that encode like its own, such as references.
+    pub fn unary_with<S: Signature<METHOD>, const METHOD: usize, A: StandsFor<ArgumentsOf<S, METHOD>>>(
+        &self,
+        arguments: A,
+    ) -> impl Future<Output = CallResult<OutputOf<S, METHOD>>> + Send + use<S, METHOD, A, C> {
+        let schema = CalledSchema::of::<S>();
+        self.clone().call::<_, OutputOf<S, METHOD>>(S::DESCRIPTOR, schema, S::register_errors, arguments)
+    }
+
     /// Makes a unary call. Methods with the same types share this function.
-    async fn call<A: Arguments, R: WireOutcome>(
+    async fn call<A: SentArguments, R: WireOutcome>(
         self,
         method: &'static Method,
         schema: CalledSchema,
@@ -109,6 +118,17 @@ impl<C: Channel> Caller<C> {
         &self,
         arguments: ArgumentsOf<S, METHOD>,
     ) -> impl Future<Output = StreamingCallResult<OutputOf<S, METHOD>>> + Send + use<S, METHOD, C>
+    where
+        S: Signature<METHOD>,
+    {
+        self.server_streaming_with::<S, METHOD, _>(arguments)
+    }
+
+    /// Calls a method that returns a stream, with arguments that encode like its own.
+    pub fn server_streaming_with<S, const METHOD: usize, A: StandsFor<ArgumentsOf<S, METHOD>>>(
+        &self,
+        arguments: A,
+    ) -> impl Future<Output = StreamingCallResult<OutputOf<S, METHOD>>> + Send + use<S, METHOD, A, C>
     where
         S: Signature<METHOD>,
     {
@@ -141,12 +161,43 @@ impl<C: Channel> Caller<C> {
         }
     }
 
+    /// Calls a method that returns a resumable stream. The stream outlives borrowed arguments, so it decodes a copy.
+    pub fn resumable_with<S, const METHOD: usize, A: StandsFor<ArgumentsOf<S, METHOD>>>(
+        &self,
+        arguments: A,
+        advance: fn(&mut ArgumentsOf<S, METHOD>, &<OutputOf<S, METHOD> as MethodResult>::Ok) -> bool,
+    ) -> impl Future<Output = StreamingCallResult<OutputOf<S, METHOD>>> + Send + use<S, METHOD, A, C>
+    where
+        S: Signature<METHOD, Types: 'static>,
+    {
+        let (names, encoding) = (S::DESCRIPTOR.arguments(), Encoding::MessagePack);
+        let mut message = Vec::new();
+        let call = arguments
+            .encode(names, encoding, &mut message)
+            .and_then(|()| Arguments::decode(names, &message.into(), encoding, &ValueMemory::unlimited()))
+            .map(|owned| self.resumable::<S, METHOD>(owned, advance));
+        async move { call.map_err(|error| error.in_call(S::DESCRIPTOR.full_name()))?.await }
+    }
+
     /// Calls a method that takes a stream of requests.
     pub fn client_streaming<S, const METHOD: usize, R>(
         &self,
         arguments: ArgumentsOf<S, METHOD>,
         requests: R,
     ) -> impl Future<Output = CallResult<OutputOf<S, METHOD>>> + Send + use<S, METHOD, R, C>
+    where
+        S: Signature<METHOD, Types: RequestTypes>,
+        R: Requests<RequestOf<S, METHOD>>,
+    {
+        self.client_streaming_with::<S, METHOD, R, _>(arguments, requests)
+    }
+
+    /// Calls a method that takes a stream of requests, with arguments that encode like its own.
+    pub fn client_streaming_with<S, const METHOD: usize, R, A: StandsFor<ArgumentsOf<S, METHOD>>>(
+        &self,
+        arguments: A,
+        requests: R,
+    ) -> impl Future<Output = CallResult<OutputOf<S, METHOD>>> + Send + use<S, METHOD, R, A, C>
     where
         S: Signature<METHOD, Types: RequestTypes>,
         R: Requests<RequestOf<S, METHOD>>,
@@ -173,6 +224,19 @@ impl<C: Channel> Caller<C> {
         S: Signature<METHOD, Types: RequestTypes>,
         R: Requests<RequestOf<S, METHOD>>,
     {
+        self.bidirectional_with::<S, METHOD, R, _>(arguments, requests)
+    }
+
+    /// Calls a method that takes and returns a stream, with arguments that encode like its own.
+    pub fn bidirectional_with<S, const METHOD: usize, R, A: StandsFor<ArgumentsOf<S, METHOD>>>(
+        &self,
+        arguments: A,
+        requests: R,
+    ) -> impl Future<Output = StreamingCallResult<OutputOf<S, METHOD>>> + Send + use<S, METHOD, R, A, C>
+    where
+        S: Signature<METHOD, Types: RequestTypes>,
+        R: Requests<RequestOf<S, METHOD>>,
+    {
         let caller = self.clone();
         async move {
             let opening = caller.open::<S, METHOD>(&arguments)?;
@@ -185,7 +249,7 @@ impl<C: Channel> Caller<C> {
     /// Describes a streaming call and encodes its arguments.
     fn open<S: Signature<METHOD>, const METHOD: usize>(
         &self,
-        arguments: &ArgumentsOf<S, METHOD>,
+        arguments: &impl SentArguments,
     ) -> Result<Opening, RpcError> {
         let encode = |encoding, out: &mut _| arguments.encode(S::DESCRIPTOR.arguments(), encoding, out);
         self.settings.open(&self.channel, Callee::typed(S::DESCRIPTOR, CalledSchema::of::<S>()), &encode)
@@ -243,7 +307,7 @@ struct NamedArguments<A> {
     arguments: A,
 }
 
-impl<A: Arguments> Encode for NamedArguments<A> {
+impl<A: SentArguments> Encode for NamedArguments<A> {
     fn encode(&self, encoding: Encoding, out: &mut Vec<u8>) -> Result<(), RpcError> {
         self.arguments.encode(self.names, encoding, out)
     }

@@ -227,7 +227,7 @@ fn json_error(error: RpcError) -> CallError<String> {
         ErrorKind::Application => match json_text(Bytes::clone(error.body())) {
             Ok(text) => {
                 // With `Display`, an error is shown as JSON. `Debug` would show a quoted string that contains the JSON.
-                REGISTER.call_once(|| register::<String>(Implemented::<String>::DISPLAY, None, None));
+                REGISTER.call_once(|| register::<String>(None, Implemented::<String>::DISPLAY, None, None));
                 CallError::Application(text)
             }
             Err(error) => CallError::Rpc(error),

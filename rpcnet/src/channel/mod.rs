@@ -5,6 +5,7 @@
 //! for all channels.
 
 mod any;
+pub(crate) mod as_declared;
 mod attempts;
 #[cfg_attr(browser, path = "without_blocking.rs")]
 pub(crate) mod blocking;
@@ -21,6 +22,7 @@ pub(crate) mod plain;
 mod pump;
 mod raw;
 mod receiver;
+mod remote;
 mod remote_caller;
 mod responses;
 pub(crate) mod resume;
@@ -46,6 +48,7 @@ use pump::{AnyRequests, RequestError, pump};
 pub use raw::{Availability, Behalf, Halves, Pending, Properties, RawChannel};
 pub use receiver::{ResponseReceiver, StreamObserver};
 pub(crate) use receiver::{ResponseSource, StreamConnection, StreamHealth};
+pub use remote::{Calls, Remote};
 pub use remote_caller::RemoteCaller;
 pub use responses::{RawResponseStream, ResponseStream, StreamingCallResult};
 pub use sink::RequestSink;

@@ -21,13 +21,12 @@ macro_rules! variants {
 }
 
 variants! {
-    /// The variant for error types. The message suggests defining an error type, because the errors of most crates
-    /// can't be serialized.
+    /// The variant for error types. The errors of most crates can't be serialized.
     ApplicationError:
         "the error `{Self}` cannot be sent",
         "not `Serialize + Deserialize`",
-        "return `rpcnet::HandlerError`, to which `?` converts any error, or a type of your own with \
-         `#[derive(serde::Serialize, serde::Deserialize)]`";
+        "write `#[derive(serde::Serialize, serde::Deserialize)]`, with `#[serde(skip)]` on variants that stay on the \
+         server; or name a type to send instead, such as `#[rpcnet::service(error = rpcnet::HandlerError)]`";
 
     /// The variant for arguments that look like the context of a call, which other frameworks pass as an argument.
     ContextArgument:
@@ -65,6 +64,20 @@ variants! {
         "not `Serialize + Deserialize`",
         "remote objects are not supported: send an id that later calls pass, or call the client back with \
          `rpcnet::Context::caller`; for plain data, write `#[derive(serde::Serialize, serde::Deserialize)]`";
+
+    /// The variant for arguments whose type has a lifetime.
+    BorrowingType:
+        "`{Self}` cannot be sent",
+        "not `Serialize + Deserialize`",
+        "derive both, and replace fields such as `&'a str` with `Cow<'a, str>`; for a handle such as a transaction, \
+         leave the method out with `#[rpc(skip)]`";
+
+    /// The variant for types that look like the alias of a boxed stream.
+    StreamAlias:
+        "`{Self}` cannot be sent",
+        "not `Serialize + Deserialize`",
+        "if the method returns the alias of a boxed stream, give it `#[rpc(stream)]`; for plain data, write \
+         `#[derive(serde::Serialize, serde::Deserialize)]`";
 
     /// The variant for types that look like the sender or receiver of a channel, or like a stream of its messages.
     ChannelEnd:

@@ -6,7 +6,7 @@
 use std::{fmt, marker::PhantomData, mem};
 
 use serde::{
-    Deserialize, Serialize as _,
+    Deserialize, Serialize,
     de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, Visitor},
     forward_to_deserialize_any,
 };
@@ -25,11 +25,7 @@ use crate::{ErrorKind, Executed, RpcError, input::peer_text::printable, proto::E
     message = "these arguments cannot be serialized",
     note = "every argument's type must derive `serde::Serialize` and `serde::Deserialize`; at most 16 arguments are supported"
 )]
-pub trait Arguments: Send + Sized {
-    /// Encodes the arguments as a map with `names` as its keys, and appends it to `out`.
-    #[doc(hidden)]
-    fn encode(&self, names: &[&'static str], encoding: Encoding, out: &mut Vec<u8>) -> Result<(), RpcError>;
-
+pub trait Arguments: StandsFor<Self> + Sized {
     /// Decodes the arguments from a map with `names` as its keys.
     #[doc(hidden)]
     fn decode(
@@ -40,9 +36,19 @@ pub trait Arguments: Send + Sized {
     ) -> Result<Self, RpcError>;
 }
 
+/// The arguments as a caller passes them, which may be references.
+pub trait SentArguments: Send {
+    /// Encodes the arguments as a map with `names` as its keys, and appends it to `out`.
+    #[doc(hidden)]
+    fn encode(&self, names: &[&'static str], encoding: Encoding, out: &mut Vec<u8>) -> Result<(), RpcError>;
+}
+
+/// Arguments that encode like `Owned`. If those cannot be sent, rustc has reported that, and does not check this bound.
+pub trait StandsFor<Owned>: SentArguments {}
+
 macro_rules! tuples {
     ($(($($T:ident $value:ident $index:tt),*))*) => {$(
-        impl<$($T: Payload),*> Arguments for ($($T,)*) {
+        impl<$($T: Serialize + Send),*> SentArguments for ($($T,)*) {
             fn encode(&self, names: &[&'static str], encoding: Encoding, out: &mut Vec<u8>) -> Result<(), RpcError> {
                 encode::write(out, &mut SentLists::new(encoding), false, |encoder| {
                     encoder.map_header(names.len()).map_err(not_encoded)?;
@@ -55,7 +61,11 @@ macro_rules! tuples {
                     Ok(())
                 })
             }
+        }
 
+        impl<Sent: SentArguments, $($T),*> StandsFor<($($T,)*)> for Sent {}
+
+        impl<$($T: Payload),*> Arguments for ($($T,)*) {
             fn decode(
                 names: &'static [&'static str],
                 message: &Body,

@@ -39,7 +39,7 @@ mod tests {
     use serde::{Deserialize, Serialize};
 
     use crate::{
-        codec::{Arguments, ValueMemory},
+        codec::{Arguments, SentArguments, ValueMemory},
         proto::Encoding,
     };
 

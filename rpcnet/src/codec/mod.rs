@@ -11,6 +11,7 @@
 pub mod advice;
 mod arguments;
 mod body;
+pub mod borrowed;
 mod compression;
 mod copy;
 mod cursor;
@@ -30,7 +31,7 @@ mod spare;
 mod validation;
 mod value_memory;
 
-pub(crate) use arguments::Arguments;
+pub(crate) use arguments::{Arguments, SentArguments, StandsFor};
 pub(crate) use body::{Body, BodyBuilder};
 pub(crate) use compression::{compress, decompress};
 pub(crate) use cursor::Cursor;

@@ -38,7 +38,6 @@ impl<'a> ValueMemory<'a> {
     }
 
     /// Creates a `ValueMemory` that limits only the depth.
-    #[cfg(any(test, feature = "json"))]
     pub(crate) fn unlimited() -> Self {
         Self::new(&|_| true)
     }

@@ -16,6 +16,7 @@ mod dispatcher;
 mod errors;
 mod forwarding;
 mod host;
+mod inherited;
 mod local;
 mod login;
 mod message_bytes;

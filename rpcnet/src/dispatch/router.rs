@@ -16,6 +16,7 @@ use super::{
     computing::Cores,
     dispatcher::{Dispatch, dispatcher, raw_dispatcher, raw_streaming_dispatcher},
     errors::Errors,
+    inherited::{Collector, Inherited},
     offload::OffloadPolicy,
 };
 use crate::{
@@ -35,6 +36,7 @@ use crate::{
 pub(crate) struct Router {
     routes: MethodMap<Arc<MethodRoute>>,
     services: Vec<Entry>,
+    pub(super) inherited: Vec<Inherited>,
     pools: Vec<Arc<Pool>>,
     /// Whether typed calls could reach a raw handler.
     has_raw_typed_method: bool,
@@ -129,21 +131,36 @@ impl Router {
     ///
     /// Returns `Configuration` if a service of that name exists, or if a method's id is in use.
     pub(crate) fn add_service<S: Service>(&mut self, service: S) -> Result<(), RpcError> {
+        self.add_service_for(service, &[])
+    }
+
+    /// Adds a typed service. `allowed_peers` applies to its methods without an `allow`.
+    pub(super) fn add_service_for<S: Service>(
+        &mut self,
+        service: S,
+        allowed_peers: &'static [&'static str],
+    ) -> Result<(), RpcError> {
         let name = S::DESCRIPTOR.name();
-        if self.services.iter().any(|entry| entry.descriptor.is_some_and(|service| service.name() == name)) {
+        if self.has_service(name) {
             return Err(misconfigured(format!(
                 "duplicate service name `{name}`: rename one with #[service(name = \"…\")]"
             )));
         }
         for (position, method) in S::DESCRIPTOR.methods().iter().enumerate() {
-            self.add_route(method, position, false, service.forwards_to())?;
+            let method = if method.allowed_peers().is_empty() { method.allow(allowed_peers) } else { *method };
+            self.add_route(&method, position, false, service.forwards_to())?;
         }
+        service.__supertraits(&mut Collector { subtrait: name, allowed_peers, found: &mut self.inherited });
         self.services.push(Entry {
             descriptor: Some(S::DESCRIPTOR),
             make: Box::new(move || dispatcher(service.clone())),
             schema: S::schema(),
         });
         Ok(())
+    }
+
+    pub(super) fn has_service(&self, name: &str) -> bool {
+        self.descriptors().any(|service| service.name() == name)
     }
 
     /// Adds a raw handler, or replaces the raw handler of that name.
@@ -336,7 +353,7 @@ fn leaked(method: Method) -> &'static Method {
     Box::leak(Box::new(method))
 }
 
-fn misconfigured(message: String) -> RpcError {
+pub(super) fn misconfigured(message: String) -> RpcError {
     RpcError::new(ErrorKind::Configuration, Executed::No, message)
 }
 

@@ -14,8 +14,12 @@ use std::{marker::PhantomData, sync::Arc};
 use futures::future::BoxFuture;
 
 use crate::{
-    Channel, Context, EncodedCall, Reply, RpcError, Service, ServiceDescriptor, reflection::internal::Described,
-    service::Workers,
+    Channel, Context, EncodedCall, Reply, RpcError, Service, ServiceDescriptor,
+    reflection::internal::Described,
+    service::{
+        Workers,
+        supertraits::{Inheritance, Provide, Supertraits},
+    },
 };
 pub use relay::ForwardedCall;
 pub use route::RoutedCall;
@@ -24,12 +28,17 @@ pub use route::RoutedCall;
 pub type ForwardedReply = BoxFuture<'static, Reply>;
 
 /// The methods of a service. Generated code implements it for its table of methods.
-pub trait Forward: Described + 'static {
+pub trait Forward: Described + Sized + 'static {
     /// The service's name and methods.
     const SERVICE: &'static ServiceDescriptor;
 
     /// Forwards a call with the types of its method.
     fn forward(call: ForwardedCall<impl Channel>) -> ForwardedReply;
+
+    /// Adds the services of the trait's supertraits to `found`.
+    fn supertraits<C: Channel, D: Channel, F: Supertraits>(_: &Forwarder<Self, C, D>, found: &mut F) {
+        let _ = found;
+    }
 }
 
 /// Returns the service `S`, whose calls go to `channel`.
@@ -47,7 +56,8 @@ pub trait Route<C, D>: Fn(&C, &RoutedCall<'_>) -> Result<D, RpcError> + Send + S
 
 impl<C, D, F: Fn(&C, &RoutedCall<'_>) -> Result<D, RpcError> + Send + Sync + 'static> Route<C, D> for F {}
 
-struct Forwarder<S, C, D> {
+/// The service `S`, whose calls go to a channel.
+pub struct Forwarder<S, C, D> {
     channel: C,
     route: Arc<dyn Route<C, D>>,
     service: PhantomData<fn() -> S>,
@@ -68,6 +78,10 @@ impl<S: Forward, C: Channel, D: Channel> Service for Forwarder<S, C, D> {
         Some(S::schema())
     }
 
+    fn __supertraits<F: Supertraits>(&self, found: &mut F) {
+        S::supertraits(self, found);
+    }
+
     async fn call(self, call: EncodedCall) -> Reply {
         let Some(context) = Context::current() else { return call.unknown_method() };
         let routed = (self.route)(&self.channel, &RoutedCall { call: &call, context });
@@ -77,6 +91,16 @@ impl<S: Forward, C: Channel, D: Channel> Service for Forwarder<S, C, D> {
         }
     }
 }
+
+impl<M: Forward, S, C: Channel, D: Channel> Provide<M> for Forwarder<S, C, D> {
+    fn provide(&self, allowed_peers: &'static [&'static str], supertraits: &mut impl Supertraits) {
+        let Self { channel, route, .. } = self.clone();
+        let inheritance = Inheritance::new(&route, allowed_peers);
+        supertraits.add(Forwarder::<M, C, D> { channel, route, service: PhantomData }, inheritance);
+    }
+}
+
+crate::call::debug_fields!(Forwarder < S, C, D > {});
 
 impl<S, C: Clone, D> Clone for Forwarder<S, C, D> {
     fn clone(&self) -> Self {
@@ -92,6 +116,7 @@ macro_rules! __forward {
     (
         $(#[$lint:meta])* impl $types:ident, $table:ident:
         $($(#[$attribute:meta])* [$method:ty, $index:literal] $kind:ident $(($advance:expr))?),*
+        $(; $($supertraits:tt)+)?
     ) => {
         $(#[$lint])*
         #[doc(hidden)]
@@ -109,6 +134,15 @@ macro_rules! __forward {
                 )*
                 call.unknown_method()
             }
+
+            $(
+                fn supertraits<__C: $crate::Channel, __D: $crate::Channel, __F: $crate::__private::Supertraits>(
+                    forwarder: &$crate::__private::Forwarder<Self, __C, __D>,
+                    found: &mut __F,
+                ) {
+                    $crate::__supertraits!(found, forwarder; $($supertraits)+);
+                }
+            )?
         }
     };
     (

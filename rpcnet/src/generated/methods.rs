@@ -23,6 +23,9 @@ macro_rules! __methods {
         mod $methods {
             $($(#[$cfg])* pub(super) enum $method {})*
 
+            pub(super) const __SERVICE_NAME: $crate::__private::Option<&::core::primitive::str> =
+                $crate::__private::Option::Some($name);
+
             $crate::__returned_aliases!();
         }
 
@@ -87,6 +90,9 @@ macro_rules! __returned_aliases {
             __ItemOf<R, E> =
                 <$crate::__private::Classify<R, IS_RESULT, E> as $crate::__private::Declared>::Result,
                 ::core::result::Result<$crate::returned::ValueOf<R>, E>;
+            // Here, the constant says whether the error is opaque.
+            __Sent<R> = $crate::returned::Sent<R, IS_RESULT>, $crate::returned::Sent<R>;
+            __SentError<E> = $crate::returned::SentError<E, IS_RESULT>, $crate::returned::SentError<E>;
         }
     };
     ($alias:ident, $value:ident) => {

@@ -12,4 +12,5 @@ mod blocking;
 mod client;
 mod lock;
 mod methods;
+pub mod obstacles;
 mod server;

@@ -2,6 +2,9 @@
 
 /// Defines the struct of a server, and implements `Service` and `Forward`. The value of each method is the function
 /// of `ForwardedCall` that forwards it. Generated code gives `__Call` a function for each method, which serves it.
+///
+/// A trait whose client implements it may be a trait object, and need not require `Send`. The `where` clause then has
+/// the bounds of its handlers. `mod supertraits` has the input of `supertraits!`.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __server {
@@ -10,9 +13,10 @@ macro_rules! __server {
         $(#[$attribute:meta])*
         $visibility:vis use $module:ident::$server:ident;
         type Methods = $table:ident;
-        enum $methods:ident<$handler:ident: $service:ident> {
+        enum $methods:ident<$handler:ident: $service:path> $(where $same:ident: ?Sized + $shared:path $(,)?)? {
             $($(#[$cfg:meta])* $method:ident = $kind:ident $(($advance:expr $(,)?))?,)*
         }
+        $(mod supertraits { $($supertraits:tt)+ })?
     ) => {
         $(#[$lint])*
         $visibility use $module::$server;
@@ -22,30 +26,36 @@ macro_rules! __server {
         mod $module {
             $(#[$attribute])*
             #[derive(::core::fmt::Debug)]
-            pub struct $server<$handler> {
+            pub struct $server<$handler> $(where $same: ?::core::marker::Sized)? {
                 pub(super) handler: $crate::__private::Arc<$handler>,
             }
 
-            impl<$handler> ::core::clone::Clone for $server<$handler> {
+            impl<$handler> ::core::clone::Clone for $server<$handler> $(where $same: ?::core::marker::Sized)? {
                 fn clone(&self) -> Self {
                     Self { handler: $crate::__private::Arc::clone(&self.handler) }
                 }
             }
 
-            pub(super) struct __Call<'a, $handler>(pub(super) &'a $handler, pub(super) $crate::EncodedCall);
+            pub(super) struct __Call<'a, $handler: ?::core::marker::Sized>(
+                pub(super) &'a $handler,
+                pub(super) $crate::EncodedCall,
+            );
 
             // A program that only calls the service must not get a warning that its trait is unused.
             const _: fn($crate::__private::Arc<()>) -> $server<()> = |handler| $server { handler };
         }
 
         $(#[$lint])*
-        impl<$handler: $service> $module::$server<$handler> {
+        impl<$handler: $service $(+ $shared)?> $module::$server<$handler> {
             /// Creates a service whose calls are handled by `handler`.
             #[must_use]
             pub fn new(handler: $handler) -> Self {
                 Self::from_arc($crate::__private::Arc::new(handler))
             }
+        }
 
+        $(#[$lint])*
+        impl<$handler: $service $(+ $shared + ?::core::marker::Sized)?> $module::$server<$handler> {
             /// Creates a service whose calls are handled by a shared `handler`.
             #[must_use]
             pub fn from_arc(handler: $crate::__private::Arc<$handler>) -> Self {
@@ -94,20 +104,28 @@ macro_rules! __server {
         }
 
         $(#[$lint])*
-        impl<$handler: $service> $crate::Service for $module::$server<$handler> {
+        impl<$handler: $service $(+ $shared + ?::core::marker::Sized)?> $crate::Service for $module::$server<$handler> {
             const DESCRIPTOR: &'static $crate::ServiceDescriptor = &$table::SERVICE;
 
             $crate::__describe!($table);
 
             async fn call(self, call: $crate::EncodedCall) -> $crate::Reply {
                 $crate::__dispatch!(
-                    [$handler: $service, $module, $methods] &*self.handler, call; $([$(#[$cfg])* $method])*
+                    [$module, $methods, $handler: $service $(+ $shared + ?::core::marker::Sized)?]
+                    &*self.handler, call; $([$(#[$cfg])* $method])*
                 )
             }
+
+            $(
+                fn __supertraits<__F: $crate::__private::Supertraits>(&self, found: &mut __F) {
+                    $crate::__supertraits!(found, &self.handler; $($supertraits)+);
+                }
+            )?
         }
 
         $crate::__forward!(
             $(#[$lint])* impl $table, $table: $($(#[$cfg])* [$methods::$method, 0] $kind $(($advance))?),*
+            $(; $($supertraits)+)?
         );
     };
 }
@@ -127,7 +145,7 @@ macro_rules! __dispatch {
         $crate::__dispatch!($names $handler, $call; $($rest)+)
     }};
     (
-        [$type:ident: $service:ident, $module:ident, $methods:ident] $handler:expr, $call:ident;
+        [$module:ident, $methods:ident, $type:ident: $($bound:tt)+] $handler:expr, $call:ident;
         $([$(#[$cfg:meta])* $method:ident])*
     ) => {{
         $(
@@ -145,11 +163,11 @@ macro_rules! __dispatch {
 #[macro_export]
 macro_rules! __dispatch_group {
     (
-        [$type:ident: $service:ident, $module:ident, $methods:ident] $handler:expr, $call:ident;
+        [$module:ident, $methods:ident, $type:ident: $($bound:tt)+] $handler:expr, $call:ident;
         $([$(#[$cfg:meta])* $method:ident])*
     ) => {{
-        async fn group<$type: $service>(handler: &$type, call: $crate::EncodedCall) -> $crate::Reply {
-            $crate::__dispatch!([$type: $service, $module, $methods] handler, call; $([$(#[$cfg])* $method])*)
+        async fn group<$type: $($bound)+>(handler: &$type, call: $crate::EncodedCall) -> $crate::Reply {
+            $crate::__dispatch!([$module, $methods, $type: $($bound)+] handler, call; $([$(#[$cfg])* $method])*)
         }
 
         const GROUP: &[&$crate::Method] =

@@ -68,6 +68,7 @@ impl ServerBuilder {
         if let Some(error) = self.error {
             return Err(error);
         }
+        self.router.add_supertraits()?;
         for (size, names) in &self.pools {
             self.router.add_pool(*size, names, self.config.settings().stuck_after)?;
         }

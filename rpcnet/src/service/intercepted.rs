@@ -8,7 +8,10 @@ use std::{
     task::{Poll, ready},
 };
 
-use super::{EncodedCall, Reply, Service, Workers};
+use super::{
+    EncodedCall, Reply, Service, Workers,
+    supertraits::{Inheritance, Supertraits},
+};
 use crate::{
     Context, ErrorKind, Method, RpcError, ServiceDescriptor,
     call::{
@@ -43,6 +46,10 @@ impl<S: Service, I: Interceptor> Service for InterceptedService<S, I> {
         self.service.forwards_to()
     }
 
+    fn __supertraits<F: Supertraits>(&self, found: &mut F) {
+        self.service.__supertraits(&mut InterceptedSupertraits { found, interceptor: &self.interceptor });
+    }
+
     fn call(self, call: EncodedCall) -> impl Future<Output = Reply> + Send {
         let method = S::DESCRIPTOR.methods().iter().find(|method| call.is(method));
         intercept(self.interceptor, method, call, |call| self.service.call(call))
@@ -56,6 +63,23 @@ impl<S: Clone, I> Clone for InterceptedService<S, I> {
 }
 
 debug_fields!(InterceptedService<S: Debug, I> { service });
+
+/// Gives the services of supertraits the interceptor of their subtrait.
+struct InterceptedSupertraits<'a, F, I> {
+    found: &'a mut F,
+    interceptor: &'a Arc<I>,
+}
+
+impl<F: Supertraits, I: Interceptor> Supertraits for InterceptedSupertraits<'_, F, I> {
+    fn add<S: Service>(&mut self, service: S, inheritance: Inheritance) {
+        let service = InterceptedService::new(service, Arc::clone(self.interceptor));
+        self.found.add(service, inheritance.through(self.interceptor));
+    }
+
+    fn expect(&mut self, name: &'static str) {
+        self.found.expect(name);
+    }
+}
 
 /// Passes an incoming call through the interceptor. The call's [`Context`] must be current. `serve` returns the
 /// handler's future, which runs when the interceptor calls [`Next::run`]. `method` is `None` if the method is unknown.

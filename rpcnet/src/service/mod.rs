@@ -2,6 +2,7 @@
 
 mod intercepted;
 mod items;
+pub mod supertraits;
 
 use std::{future::Future, sync::Arc};
 
@@ -64,6 +65,12 @@ pub trait Service: Clone + Send + Sync + 'static {
         None
     }
 
+    /// Adds the services of the trait's supertraits to `found`.
+    #[doc(hidden)]
+    fn __supertraits<S: supertraits::Supertraits>(&self, found: &mut S) {
+        let _ = found;
+    }
+
     /// Returns a service whose calls pass through `interceptor`, including in-process calls.
     ///
     /// Use [`ServerBuilder::interceptor`](crate::ServerBuilder::interceptor) for all services of a server.
@@ -95,6 +102,11 @@ pub trait Service: Clone + Send + Sync + 'static {
 pub trait Serving: Future<Output = Reply> + Send {}
 
 impl<F: Future<Output = Reply> + Send> Serving for F {}
+
+/// A handler that the tasks of a server can share.
+pub trait Shared: Send + Sync + 'static {}
+
+impl<H: Send + Sync + ?Sized + 'static> Shared for H {}
 
 /// A call that has arrived, with its encoded request.
 #[derive(Debug)]

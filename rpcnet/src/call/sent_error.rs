@@ -1,0 +1,149 @@
+//! Replaces the error that a method declares with the type that is sent.
+//!
+//! The macro cannot tell `anyhow::Result` from another alias, so it asks rustc whether the error is *opaque*: a pointer
+//! to any error, without serde's traits. An enum is never opaque, so its variants cannot vanish unnoticed.
+
+use std::{error::Error, marker::PhantomData, ops::Deref};
+
+use futures::{FutureExt, Stream, StreamExt};
+
+use super::{HandlerError, returned::ReturnType};
+use crate::{RpcError, codec::Payload};
+
+/// Selects the type that is sent for a return type. `W` is the error that may replace its own.
+pub trait Replaced<const IS_REPLACED: bool, W> {
+    /// The type itself, or a `Result` with the error `W`.
+    type Sent;
+}
+
+impl<R, W> Replaced<false, W> for R {
+    type Sent = R;
+}
+
+impl<T, E, W> Replaced<true, W> for Result<T, E> {
+    type Sent = Result<T, W>;
+}
+
+/// Converts the value `R` that a handler has returned to the value `S` that is sent.
+pub trait Replace<R, S> {
+    /// Converts the error, if the value is one.
+    fn replace(returned: R) -> S;
+}
+
+/// Converts the output of a handler's future. The rule is no part of the returned type, so that rustc reports a missing
+/// conversion only once.
+#[inline(always)]
+pub fn replace<R, S>(handler: impl Future<Output = R>, rule: fn(R) -> S) -> impl Future<Output = S> {
+    handler.map(rule)
+}
+
+/// Converts the items of the stream that a handler's future returns.
+pub fn replace_items<R, S, E>(
+    handler: impl Future<Output = Result<impl Stream<Item = R>, E>>,
+    rule: fn(R) -> S,
+) -> impl Future<Output = Result<impl Stream<Item = S>, E>> {
+    handler.map(move |begun| Ok(begun?.map(rule)))
+}
+
+/// Sends an opaque error as a [`HandlerError`], and any other as itself.
+#[derive(Debug)]
+pub struct Detected<const IS_OPAQUE: bool>;
+
+impl<R> Replace<R, R> for Detected<false> {
+    #[inline(always)]
+    fn replace(returned: R) -> R {
+        returned
+    }
+}
+
+impl<T, E: Deref<Target: AnyError>> Replace<Result<T, E>, Result<T, HandlerError>> for Detected<true> {
+    fn replace(returned: Result<T, E>) -> Result<T, HandlerError> {
+        returned.map_err(|error| HandlerError::from_error(error.as_error()))
+    }
+}
+
+/// Sends an error as the type `W`, which the option `error` names.
+#[derive(Debug)]
+pub struct Named<W, const IS_RESULT: bool>(PhantomData<W>);
+
+impl<R, W> Replace<R, R> for Named<W, false> {
+    fn replace(returned: R) -> R {
+        returned
+    }
+}
+
+impl<T, E: Into<W>, W> Replace<Result<T, E>, Result<T, W>> for Named<W, true> {
+    fn replace(returned: Result<T, E>) -> Result<T, W> {
+        returned.map_err(E::into)
+    }
+}
+
+/// The target of `anyhow::Error`, `eyre::Report` and `Box<dyn Error>`.
+pub trait AnyError {
+    /// Removes the auto traits.
+    fn as_error(&self) -> &(dyn Error + 'static);
+}
+
+macro_rules! any_error {
+    ($($object:ty),*) => {$(
+        impl AnyError for $object {
+            fn as_error(&self) -> &(dyn Error + 'static) {
+                self
+            }
+        }
+    )*};
+}
+
+any_error!(dyn Error, dyn Error + Send, dyn Error + Sync, dyn Error + Send + Sync);
+
+impl<T, E: Deref<Target: AnyError>> ReturnType<Result<T, E>> {
+    /// Says that the error points to a `dyn Error`.
+    pub const HAS_ANY_ERROR: bool = true;
+}
+
+impl<T, E: Payload> ReturnType<Result<T, E>> {
+    /// Says that the error has serde's traits.
+    pub const HAS_SERDE_ERROR: bool = true;
+}
+
+impl<T, E: From<RpcError>> ReturnType<Result<T, E>> {
+    /// Says that the error converts from an [`RpcError`].
+    pub const TAKES_RPC_ERROR: bool = true;
+}
+
+/// Provides these constants of [`ReturnType`] for all other types.
+pub trait OtherError {
+    /// See the inherent constant.
+    const HAS_ANY_ERROR: bool = false;
+    /// See the inherent constant.
+    const HAS_SERDE_ERROR: bool = false;
+    /// See the inherent constant.
+    const TAKES_RPC_ERROR: bool = false;
+}
+
+impl<R> OtherError for ReturnType<R> {}
+
+/// Expands to a constant expression that tells a fact about a return type.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __probe {
+    (IS_OPAQUE, $type:ty) => {
+        $crate::__probe!(HAS_ANY_ERROR, $type) && !$crate::__probe!(HAS_SERDE_ERROR, $type)
+    };
+    ($fact:ident, $type:ty) => {
+        ({
+            use $crate::__private::{NotResult as _, OtherError as _};
+            <$crate::__private::ReturnType<$type>>::$fact
+        })
+    };
+}
+
+/// Defines constants with such facts. rust-analyzer evaluates a constant only if it has a name.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __probes {
+    ($($(#[$attribute:meta])* const $name:ident: bool = $fact:ident::<$type:ty $(,)?>;)*) => {$(
+        $(#[$attribute])*
+        const $name: ::core::primitive::bool = $crate::__probe!($fact, $type);
+    )*};
+}

@@ -1,0 +1,46 @@
+//! The reasons why a client does not implement its trait. No type implements these traits.
+//!
+//! Generated code writes an implementation that requires one of them, so that rustc prints its message. `Self` is a
+//! type with the name of the method or the associated item. Such an implementation conflicts with no other one.
+
+macro_rules! obstacles {
+    ($($(#[$documentation:meta])* $name:ident: $message:literal, $note:literal;)*) => {$(
+        $(#[$documentation])*
+        #[diagnostic::on_unimplemented(message = $message, label = "needs the implementation", note = $note)]
+        pub trait $name {
+            /// Stands for the associated types of the service's trait.
+            type Type;
+        }
+    )*};
+}
+
+obstacles! {
+    /// The trait has neither `#[async_trait]` nor the option.
+    HasOption:
+        "the client does not implement the trait: the service lacks the option `implement`",
+        "write `#[rpcnet::service(implement)]`";
+
+    /// A method has no `Result`.
+    ReturnsResult:
+        "the client does not implement the trait: `{Self}` cannot report a failed call",
+        "let the method return or stream `Result`s, or implement the trait for the client yourself";
+
+    /// A local method has no body.
+    HasBody:
+        "the client does not implement the trait: `{Self}` is not called remotely",
+        "give the method a default body, or `#[rpc(skip)]` and a `Result`";
+
+    /// An associated type or constant has no value.
+    HasValue:
+        "the client does not implement the trait: it has no value for `{Self}`",
+        "implement the trait for the client yourself";
+}
+
+/// Takes the place of the conversion for a local method with a `cfg` and without a body. It is never available.
+#[derive(Debug)]
+pub enum LocalMethod {}
+
+/// Stands for the constants and the bodies of such an implementation, which no program can use.
+pub const fn value<T>() -> T {
+    panic!("an implementation whose bound never holds was used")
+}
