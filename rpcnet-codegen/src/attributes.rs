@@ -6,7 +6,7 @@ use syn::parse::{ParseStream, Parser};
 use syn::punctuated::Punctuated;
 use syn::{Attribute, Meta, Token, parse_quote};
 
-use crate::model::Attributes;
+use crate::model::{AsyncTrait, Attributes};
 use crate::options::is_rpc;
 
 impl Attributes {
@@ -23,15 +23,8 @@ impl Attributes {
     }
 
     fn repeat(&mut self, repeated: &Repeated, attribute: &Attribute) {
-        let Repeated { meta, condition } = repeated;
-        let rewritten = |meta: &dyn ToTokens| -> Attribute {
-            // Keeps the user's spans for the attribute and its content.
-            let pound = attribute.pound_token;
-            match condition {
-                Some(condition) => parse_quote!(#pound [cfg_attr(#condition, #meta)]),
-                None => parse_quote!(#pound [#meta]),
-            }
-        };
+        let meta = &repeated.meta;
+        let rewritten = |meta: &dyn ToTokens| repeated.attribute(meta, attribute);
         let path = meta.path();
         if path.is_ident("cfg") {
             self.cfgs.push(rewritten(meta));
@@ -50,10 +43,38 @@ impl Attributes {
     }
 }
 
+impl AsyncTrait {
+    /// Finds the attribute by the last segment of its path, because crates such as tonic re-export it.
+    pub(crate) fn of(attributes: &[Attribute]) -> Self {
+        let is_async_trait = |meta: &Meta| meta.path().segments.last().is_some_and(|last| last.ident == "async_trait");
+        let mut found = Self::default();
+        for attribute in attributes {
+            for repeated in unpacked(attribute).into_iter().filter(|repeated| is_async_trait(&repeated.meta)) {
+                found.attributes.push(repeated.attribute(&repeated.meta, attribute));
+                if matches!(&repeated.meta, Meta::List(list) if !list.tokens.is_empty()) {
+                    found.not_send.push(repeated.meta);
+                }
+            }
+        }
+        found
+    }
+}
+
 /// The content of an attribute, and its condition if it is in a `cfg_attr`.
 struct Repeated {
     meta: Meta,
     condition: Option<TokenStream>,
+}
+
+impl Repeated {
+    /// Returns an attribute with this condition, and with the spans of the user's `original`.
+    fn attribute(&self, meta: &dyn ToTokens, original: &Attribute) -> Attribute {
+        let pound = original.pound_token;
+        match &self.condition {
+            Some(condition) => parse_quote!(#pound [cfg_attr(#condition, #meta)]),
+            None => parse_quote!(#pound [#meta]),
+        }
+    }
 }
 
 /// Returns the content of an attribute, or the attributes in a `cfg_attr`. Returns nothing for an invalid `cfg_attr`,

@@ -14,6 +14,7 @@
 //! `errors` collects the errors of all passes, so that one build reports all of them.
 
 mod attributes;
+mod borrowed;
 mod check;
 mod duration;
 mod errors;
@@ -29,6 +30,7 @@ mod parse;
 mod peer;
 mod recover;
 mod returned;
+mod sent_error;
 mod stream;
 
 use std::io;
@@ -145,14 +147,14 @@ pub fn expand_with_import(
     name: &Ident,
 ) -> syn::Result<(TokenStream, Expansion)> {
     let service = valid(attribute, item, read)?;
-    let private = expand::private_path(&service);
+    let private = service.options.private_path();
     Ok((quote!(use #private as #name;), expand::service(&service, Reader::Reviewer(name.clone()))))
 }
 
 /// The generated items of a service. They refer to each other, so they must be in the same module or import each other.
 #[derive(Clone, Debug)]
 pub struct Expansion {
-    /// The trait that servers implement, and its alias.
+    /// The trait that servers implement, and its alias. Empty if the client needs them too: `methods` then has them.
     pub handler: TokenStream,
     /// The table of methods, which client and server both use.
     pub methods: TokenStream,
@@ -177,7 +179,7 @@ struct Refusal {
 /// Returns a service that has no errors at all.
 fn valid(attribute: TokenStream, item: TokenStream, read: impl Fn(&str) -> Option<String>) -> syn::Result<Service> {
     let service = run(attribute, item, |path| Ok(read(path)), false).map_err(|refusal| refusal.error)?;
-    match service.syntax_error {
+    match service.syntax_error.clone().or_else(|| check::not_send(&service)) {
         Some(error) => Err(error),
         None => Ok(service),
     }

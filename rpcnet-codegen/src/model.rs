@@ -5,17 +5,27 @@
 
 use proc_macro2::Ident;
 use syn::ext::IdentExt;
-use syn::{Attribute, ItemTrait, PatType, TraitItemFn, Type};
+use syn::visit_mut::VisitMut;
+use syn::{
+    Attribute, ItemTrait, Meta, PatType, Path, PathArguments, ReturnType, Signature, TraitItemFn, Type, TypeParamBound,
+    WherePredicate, parse_quote,
+};
 
-use crate::options::{MethodOptions, ServiceOptions};
+use crate::options::{Implement, MethodOptions, ServiceOptions};
 use crate::returned::Returned;
-use crate::stream;
+use crate::sent_error::{OpenError, SentError};
+use crate::{borrowed, stream};
 
 /// A trait with the attribute `#[rpcnet::service]`.
 pub(crate) struct Service {
     pub(crate) original: ItemTrait,
     pub(crate) options: ServiceOptions,
+    pub(crate) async_trait: AsyncTrait,
+    /// The methods that can be called remotely.
     pub(crate) methods: Vec<Method>,
+    /// The synchronous and the skipped methods.
+    pub(crate) local: Vec<Method>,
+    pub(crate) open_error: Option<OpenError>,
     /// The syntax error for which items were removed from `original`.
     pub(crate) syntax_error: Option<syn::Error>,
     /// Whether the service was compared with its lock file.
@@ -30,6 +40,69 @@ impl Service {
             None => self.original.ident.unraw().to_string(),
         }
     }
+
+    /// Returns the types that implement the trait. `None` for a trait with neither `#[async_trait]` nor the option, for
+    /// which a released program may have implementations of its own.
+    pub(crate) fn implement(&self) -> Option<Implement> {
+        self.options.implement.or(self.async_trait.is_used().then_some(Implement::ALL))
+    }
+
+    /// Returns whether the trait is meant for callers as well as for handlers.
+    pub(crate) fn is_implemented(&self) -> bool {
+        self.implement().is_some()
+    }
+
+    /// Returns the supertraits that may be services, without generic arguments.
+    pub(crate) fn supertraits(&self) -> Vec<Path> {
+        const STANDARD: [&str; 10] =
+            ["Any", "Clone", "Copy", "Debug", "Default", "Display", "Send", "Sized", "Sync", "Unpin"];
+        let original = &self.original;
+        let predicates = original.generics.where_clause.iter().flat_map(|clause| &clause.predicates);
+        let of_self = predicates.filter_map(|predicate| match predicate {
+            WherePredicate::Type(of) if stream::last_segment(&of.bounded_ty)?.ident == "Self" => Some(&of.bounds),
+            _ => None,
+        });
+        let path = |bound: &TypeParamBound| {
+            let TypeParamBound::Trait(bound) = bound else { return None };
+            let mut path = bound.path.clone();
+            let last = path.segments.last_mut().filter(|last| STANDARD.iter().all(|name| last.ident != name))?;
+            last.arguments = PathArguments::None;
+            Some(path)
+        };
+        original.supertraits.iter().chain(of_self.flatten()).filter_map(path).collect()
+    }
+
+    pub(crate) fn is_open_error(&self, name: &Ident) -> bool {
+        self.open_error.as_ref().is_some_and(|open| open.name() == name)
+    }
+
+    /// Returns the type of the option `error`, or a placeholder if that is missing.
+    pub(crate) fn sent_for_open_error(&self) -> Type {
+        self.options.error.clone().unwrap_or_else(|| parse_quote!(()))
+    }
+
+    /// Replaces the open error in `ty` with the type that is sent.
+    pub(crate) fn closed(&self, mut ty: Type) -> Type {
+        if let Some(open) = &self.open_error {
+            open.replacer(&self.sent_for_open_error()).visit_type_mut(&mut ty);
+        }
+        ty
+    }
+}
+
+/// The uses of `#[async_trait]` on a trait. rustc resolves `cfg_attr` before it runs the macro, but `rpcnet-gen` does not.
+#[derive(Default)]
+pub(crate) struct AsyncTrait {
+    /// The attributes, which an implementation repeats.
+    pub(crate) attributes: Vec<Attribute>,
+    /// The `async_trait(?Send)` among them.
+    pub(crate) not_send: Vec<Meta>,
+}
+
+impl AsyncTrait {
+    pub(crate) fn is_used(&self) -> bool {
+        !self.attributes.is_empty()
+    }
 }
 
 /// A method of the trait.
@@ -42,6 +115,7 @@ pub(crate) struct Method {
     /// The last argument if it is a stream of requests.
     pub(crate) requests: Option<Requests>,
     pub(crate) output: Output,
+    pub(crate) sent_error: SentError,
 }
 
 impl Method {
@@ -55,6 +129,21 @@ impl Method {
             Some(name) => name.value(),
             None => self.ident().unraw().to_string(),
         }
+    }
+
+    /// Returns whether the method is an `async fn`, or is written with `impl Future`.
+    pub(crate) fn is_async(&self) -> bool {
+        self.original.sig.asyncness.is_some() || future_output(&self.original.sig).is_some()
+    }
+
+    /// Returns the arguments, including the stream of requests.
+    pub(crate) fn inputs(&self) -> impl Iterator<Item = &Argument> {
+        self.arguments.iter().chain(self.requests.iter().map(|requests| &requests.argument))
+    }
+
+    /// Returns whether an argument is borrowed.
+    pub(crate) fn borrows(&self) -> bool {
+        self.arguments.iter().any(|argument| borrowed::borrows(&argument.original.ty))
     }
 
     /// Returns the argument that the option `resume` names, and its index.
@@ -71,6 +160,14 @@ impl Method {
             (Some(_), Output::Value(_)) => Shape::ClientStreaming,
             (Some(_), Output::Stream(_)) => Shape::Bidirectional,
         }
+    }
+}
+
+/// Returns the `T` of a function that is written as `fn … -> impl Future<Output = T>`.
+pub(crate) fn future_output(signature: &Signature) -> Option<&Type> {
+    match (&signature.asyncness, &signature.output) {
+        (None, ReturnType::Type(_, output)) => stream::awaited(output),
+        _ => None,
     }
 }
 
@@ -105,6 +202,19 @@ impl Output {
         }
     }
 
+    /// Returns the type after the arrow.
+    pub(crate) fn whole(&self) -> &Type {
+        match self {
+            Self::Value(output) => output,
+            Self::Stream(responses) => &responses.original,
+        }
+    }
+
+    /// Returns the types that may have an error: the one around a stream, and that of the responses.
+    pub(crate) fn results(&self) -> impl Iterator<Item = &Type> {
+        self.around_stream().into_iter().chain([self.responded()])
+    }
+
     /// Returns whether the type of the responses is a `Result`.
     pub(crate) fn returned(&self) -> Returned {
         Returned::of(self.responded())
@@ -113,17 +223,30 @@ impl Output {
     /// Returns the `Result` around a stream, if there is one.
     pub(crate) fn around_stream(&self) -> Option<&Type> {
         match self {
-            Self::Stream(responses) if !stream::is_opaque(&responses.original) => Some(&responses.original),
+            Self::Stream(responses) if responses.is_in_result => Some(&responses.original),
             Self::Stream(_) | Self::Value(_) => None,
         }
     }
 }
 
-/// `impl Stream<Item = T>`, alone or in a `Result` or an alias of it.
+/// A stream, alone or in a `Result` or an alias of it.
 pub(crate) struct Responses {
     pub(crate) original: Type,
     /// The item type of the stream.
     pub(crate) item: Type,
+    pub(crate) form: StreamForm,
+    pub(crate) is_in_result: bool,
+}
+
+/// The type of a returned stream.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StreamForm {
+    /// `impl Stream`
+    Opaque,
+    /// `Box<dyn Stream + Unpin>`
+    Boxed,
+    /// `Pin<Box<dyn Stream>>`, or an alias of it such as `BoxStream`
+    Pinned,
 }
 
 /// The messages that a method streams: requests, responses, both, or none.

@@ -44,7 +44,11 @@ impl Names {
         let name = &service.original.ident;
         let items = &service.options.items;
         let mut signatures = name.to_token_stream();
-        signatures.extend(service.methods.iter().map(|method| method.original.sig.to_token_stream()));
+        let methods = service.methods.iter().chain(&service.local);
+        signatures.extend(methods.map(|method| method.original.sig.to_token_stream()));
+        signatures.extend(service.methods.iter().map(|method| method.options.error.to_token_stream()));
+        service.options.error.to_tokens(&mut signatures);
+        service.original.supertraits.to_tokens(&mut signatures);
         Self {
             service: name.clone(),
             handler: at_attribute(&items.handler.clone().unwrap_or_else(|| beside(name, "Handler"))),
@@ -137,7 +141,7 @@ pub(crate) fn unused(wanted: &str, signatures: &TokenStream) -> Ident {
     ident
 }
 
-fn mentions(tokens: &TokenStream, ident: &Ident) -> bool {
+pub(crate) fn mentions(tokens: &TokenStream, ident: &Ident) -> bool {
     tokens.clone().into_iter().any(|token| match token {
         TokenTree::Ident(other) => other.unraw() == *ident,
         TokenTree::Group(group) => mentions(&group.stream(), ident),

@@ -5,9 +5,10 @@
 use std::fmt::Write;
 
 use proc_macro2::{Ident, TokenStream, TokenTree};
-use quote::ToTokens;
+use quote::{ToTokens, quote};
+use syn::parse::{Parse, ParseStream, Parser};
 use syn::punctuated::Punctuated;
-use syn::{Attribute, Expr, ExprLit, Lit, LitStr, Meta, Path, Token};
+use syn::{Attribute, Expr, ExprLit, Lit, LitStr, Meta, MetaNameValue, Path, Token, Type};
 
 use crate::duration::Duration;
 use crate::errors::Errors;
@@ -29,6 +30,24 @@ pub(crate) struct ServiceOptions {
     pub(crate) blocking: bool,
     /// `client = "Name"`, `server = "Name"` etc.: names for the generated items.
     pub(crate) items: ItemNames,
+    /// `error = Type`: the type that is sent for the errors of the methods.
+    pub(crate) error: Option<Type>,
+    /// The key, if that option is written as `Error = Type`: the associated type may be one that no method names.
+    pub(crate) associated_error: Option<Ident>,
+    /// `implement` or `implement(client, remote)`.
+    pub(crate) implement: Option<Implement>,
+}
+
+/// The types that implement the trait by calling the service.
+#[derive(Clone, Copy)]
+pub(crate) struct Implement {
+    pub(crate) client: bool,
+    /// rpcnet's `Remote`.
+    pub(crate) remote: bool,
+}
+
+impl Implement {
+    pub(crate) const ALL: Self = Self { client: true, remote: true };
 }
 
 /// The user's names for generated items. By default, they are derived from the name of the trait.
@@ -57,15 +76,31 @@ pub(crate) struct MethodOptions {
     pub(crate) resume: Option<Ident>,
     /// `cursor = id`: the field of the items to which that argument is set.
     pub(crate) cursor: Option<Ident>,
+    /// `error = Type`: the type that is sent for the error of this method.
+    pub(crate) error: Option<Type>,
+    /// `skip`: the method is no part of the service.
+    pub(crate) skip: bool,
+    /// `stream`: the method returns an alias of a boxed stream.
+    pub(crate) stream: bool,
+    /// The options other than `skip`, as they are written.
+    pub(crate) of_calls: Vec<Meta>,
 }
 
 /// The names of the options of a method.
-pub(crate) const METHOD_OPTIONS: [&str; 7] =
-    ["allow", "cursor", "idempotent", "no_cancel", "rename", "resume", "timeout"];
-const SERVICE_OPTIONS: [&str; 9] =
-    ["allow", "blocking", "client", "crate", "handler", "lock", "methods", "name", "server"];
+pub(crate) const METHOD_OPTIONS: [&str; 10] =
+    ["allow", "cursor", "error", "idempotent", "no_cancel", "rename", "resume", "skip", "stream", "timeout"];
+const SERVICE_OPTIONS: [&str; 11] =
+    ["allow", "blocking", "client", "crate", "error", "handler", "implement", "lock", "methods", "name", "server"];
+/// Further spellings of options: a released name, and the usual name of an associated error type.
+const SPELLINGS: [(&str, &str); 2] = [("timeout", "deadline"), ("error", "Error")];
 
 impl ServiceOptions {
+    /// Returns the path of rpcnet's module for generated code.
+    pub(crate) fn private_path(&self) -> TokenStream {
+        let runtime = self.runtime.as_ref().map_or_else(|| quote!(::rpcnet), ToTokens::to_token_stream);
+        quote!(#runtime::__private)
+    }
+
     pub(crate) fn read(attribute: TokenStream, errors: &mut Errors) -> Self {
         let mut options = Self::default();
         let entries = entries(attribute, "#[rpcnet::service(name = \"wire.Name\")]", errors);
@@ -75,6 +110,11 @@ impl ServiceOptions {
                 "allow" => options.allow = callers(&meta, key, errors),
                 "blocking" => options.blocking = flag(&meta, key, "rpcnet::service", errors).is_some(),
                 "crate" => options.runtime = path(&meta, key, errors),
+                "error" => {
+                    options.error = error_type(&meta, errors);
+                    options.associated_error = meta.path().get_ident().filter(|written| *written != key).cloned();
+                }
+                "implement" => options.implement = Some(implement(&meta, errors)),
                 "lock" => options.lock = string(&meta, key, "schema.lock", errors),
                 "client" => options.items.client = item_name(&meta, key, errors),
                 "handler" => options.items.handler = item_name(&meta, key, errors),
@@ -100,8 +140,12 @@ impl MethodOptions {
                 "resume" => options.resume = identifier(&meta, key, "an argument", "from", errors),
                 "cursor" => options.cursor = identifier(&meta, key, "a field of the items", "id", errors),
                 "rename" => options.rename = wire_name(&meta, key, "placeOrder", errors),
+                "error" => options.error = error_type(&meta, errors),
+                "skip" => options.skip = flag(&meta, key, "rpc", errors).is_some(),
+                "stream" => options.stream = flag(&meta, key, "rpc", errors).is_some(),
                 _ => unreachable!("`{key}` is in `METHOD_OPTIONS`, but is not read"),
             }
+            options.of_calls.extend((key != "skip").then_some(meta));
         }
         options
     }
@@ -129,24 +173,41 @@ fn method_entries(attribute: &Attribute, errors: &mut Errors) -> Vec<Meta> {
 /// Parses the options separately, so that an invalid one is reported at its own tokens.
 fn entries(tokens: TokenStream, example: &str, errors: &mut Errors) -> Vec<Meta> {
     let tokens: Vec<TokenTree> = tokens.into_iter().collect();
-    let is_comma = |token: &TokenTree| matches!(token, TokenTree::Punct(punct) if punct.as_char() == ',');
+    // A comma between generic arguments does not end an option.
+    let mut open_brackets = 0_usize;
+    let is_comma = |token: &TokenTree| {
+        let TokenTree::Punct(punct) = token else { return false };
+        match punct.as_char() {
+            '<' => open_brackets += 1,
+            '>' => open_brackets = open_brackets.saturating_sub(1),
+            _ => {}
+        }
+        punct.as_char() == ',' && open_brackets == 0
+    };
     let mut options: Vec<&[TokenTree]> = tokens.split(is_comma).collect();
     // The last option is empty after a trailing comma, or if there are no options.
     options.pop_if(|last| last.is_empty());
     let parsed = options.into_iter().filter_map(|option| {
         let option: TokenStream = option.iter().cloned().collect();
-        let meta = syn::parse2(option.clone());
+        let meta = syn::parse2(option.clone()).or_else(|_| with_type.parse2(option.clone()));
         meta.map_err(|_| errors.at(option, format!("expected an option, such as `{example}`"))).ok()
     });
     parsed.collect()
+}
+
+/// Parses `key = Type`, where the type is no valid expression.
+fn with_type(input: ParseStream<'_>) -> syn::Result<Meta> {
+    let (path, eq_token) = (input.parse()?, input.parse()?);
+    let value = Expr::Verbatim(input.parse::<Type>()?.into_token_stream());
+    Ok(Meta::NameValue(MetaNameValue { path, eq_token, value }))
 }
 
 /// Returns the options with known names. Reports unknown and duplicate ones.
 fn known(metas: Vec<Meta>, names: &[&'static str], errors: &mut Errors) -> Vec<(&'static str, Meta)> {
     let mut known: Vec<(&'static str, Meta)> = Vec::new();
     for meta in metas {
-        let is_option =
-            |name: &&str| meta.path().is_ident(name) || (*name == "timeout" && meta.path().is_ident("deadline"));
+        let written = meta.path().get_ident().map(Ident::to_string).unwrap_or_default();
+        let is_option = |name: &&str| *name == written || SPELLINGS.contains(&(name, &written));
         let Some(name) = names.iter().copied().find(is_option) else {
             let message = match foreign_option(&meta, names) {
                 Some(advice) => format!("unknown option: {advice}"),
@@ -219,14 +280,44 @@ fn string(meta: &Meta, key: &str, example: &str, errors: &mut Errors) -> Option<
 
 /// Parses `key = name` and `key = "name"`.
 fn identifier(meta: &Meta, key: &str, meaning: &str, example: &str, errors: &mut Errors) -> Option<Ident> {
-    let name = meta.require_name_value().ok().and_then(|pair| match string_literal(&pair.value) {
-        Some(string) => string.parse().ok(),
-        None => syn::parse2(pair.value.to_token_stream()).ok(),
-    });
+    let name = value(meta);
     if name.is_none() {
         errors.at(meta, format!("`{key}` needs the name of {meaning}: write, for example, `{key} = {example}`"));
     }
     name
+}
+
+fn error_type(meta: &Meta, errors: &mut Errors) -> Option<Type> {
+    let ty = value(meta);
+    if ty.is_none() {
+        errors.at(meta, "`error` needs the type that is sent: write, for example, `error = MyError`");
+    }
+    ty
+}
+
+/// Parses the value of an option, which may be in quotes.
+fn value<T: Parse>(meta: &Meta) -> Option<T> {
+    let value = &meta.require_name_value().ok()?.value;
+    string_literal(value).map_or_else(|| syn::parse2(value.to_token_stream()), LitStr::parse).ok()
+}
+
+fn implement(meta: &Meta, errors: &mut Errors) -> Implement {
+    if let Meta::Path(_) = meta {
+        return Implement::ALL;
+    }
+    match meta.require_list().and_then(|list| list.parse_args_with(Punctuated::<Ident, Token![,]>::parse_terminated)) {
+        Ok(names) if names.iter().all(|name| name == "client" || name == "remote") => {
+            let has = |wanted: &str| names.iter().any(|name| name == wanted);
+            Implement { client: has("client"), remote: has("remote") }
+        }
+        _ => {
+            errors.at(
+                meta,
+                "invalid value: write `implement`, `implement(client)`, `implement(remote)` or `implement()`",
+            );
+            Implement::ALL
+        }
+    }
 }
 
 /// Returns the string literal in `expression`. A literal from a declarative macro may be in an invisible group.

@@ -6,14 +6,18 @@
 use proc_macro2::{Ident, TokenStream};
 use quote::{ToTokens, format_ident};
 use syn::{
-    AttrStyle, Attribute, FnArg, Item, ItemTrait, Pat, PatType, ReturnType, Signature, TraitItem, TraitItemFn, Type,
-    parse_quote,
+    AttrStyle, Attribute, FnArg, Item, ItemTrait, Pat, PatType, ReturnType, Signature, TraitItem, TraitItemFn,
+    parse_quote, parse_quote_spanned, spanned::Spanned,
 };
 
 use crate::errors::Errors;
-use crate::model::{Argument, Attributes, Method, Output, Requests, Responses, Service};
+use crate::model::{
+    Argument, AsyncTrait, Attributes, Method, Output, Requests, Responses, Service, StreamForm, future_output,
+};
+use crate::names::{located, mentions};
 use crate::options::{MethodOptions, ServiceOptions, is_rpc};
-use crate::{input, mock, recover, stream};
+use crate::sent_error::{OpenError, SentError, may_be_opaque};
+use crate::{borrowed, input, mock, recover, stream};
 
 /// Parses `#[rpcnet::service(attribute)] item`. Only fails if the item is not a trait. A syntax error in its body is
 /// a part of the result.
@@ -31,8 +35,41 @@ pub(crate) fn service(attribute: TokenStream, item: TokenStream, errors: &mut Er
     };
     make_outer(&mut original.attrs);
     let options = ServiceOptions::read(attribute, errors);
-    let methods = methods(&original, errors);
-    Ok(Service { original, options, methods, syntax_error, is_locked: false })
+    let async_trait = AsyncTrait::of(&original.attrs);
+    let is_implemented = async_trait.is_used() || options.implement.is_some();
+    let (mut local, mut methods): (Vec<_>, Vec<_>) =
+        methods(&original, &options, errors).into_iter().partition(|method| is_local(method, is_implemented));
+    let open_error =
+        OpenError::find(&original, &methods).or(options.associated_error.clone().map(OpenError::Associated));
+    for method in methods.iter_mut().chain(&mut local) {
+        for Argument { original, name } in method.arguments.iter_mut().filter(|_| is_implemented) {
+            if let Pat::Wild(_) = *original.pat {
+                original.pat = parse_quote!(#name);
+            }
+        }
+        // Beside an open error, the errors of other methods stay as they are.
+        let is_covered = open_error.as_ref().is_none_or(|open| open.is_error_of(&method.output));
+        method.sent_error = match method.options.error.as_ref().or(options.error.as_ref().filter(|_| is_covered)) {
+            Some(named) => SentError::Named(Box::new(named.clone())),
+            // The option is missing, which is reported once.
+            None if is_covered && open_error.is_some() => SentError::Named(parse_quote!(())),
+            None if is_implemented || method.options.stream || method.output.results().any(may_be_opaque) => {
+                SentError::Detected
+            }
+            None => SentError::Declared,
+        };
+    }
+    Ok(Service { original, options, async_trait, methods, local, open_error, syntax_error, is_locked: false })
+}
+
+/// Returns whether a method is no part of the service. A synchronous one counts as a part if it is probably meant to be
+/// remote, so that this is reported.
+fn is_local(method: &Method, is_implemented: bool) -> bool {
+    let output = method.output.whole().to_token_stream();
+    let returns_future = ["Future", "BoxFuture"].iter().any(|name| mentions(&output, &format_ident!("{name}")));
+    let is_helper = !method.is_async() && !returns_future && method.options.of_calls.is_empty();
+    let may_lack_body = is_implemented && matches!(method.output, Output::Value(_));
+    method.options.skip || (is_helper && (may_lack_body || method.original.default.is_some()))
 }
 
 /// Moves the inner attributes of an item in front of it, where the generated code repeats them.
@@ -60,26 +97,28 @@ fn not_a_trait(item: &Item) -> syn::Error {
     syn::Error::new_spanned(tokens, message)
 }
 
-fn methods(original: &ItemTrait, errors: &mut Errors) -> Vec<Method> {
+fn methods(original: &ItemTrait, service: &ServiceOptions, errors: &mut Errors) -> Vec<Method> {
     let functions = original.items.iter().filter_map(|item| match item {
         TraitItem::Fn(function) => Some(function),
         _ => None,
     });
-    functions.map(|function| method(function.clone(), errors)).collect()
+    functions.map(|function| method(function.clone(), service, errors)).collect()
 }
 
-fn method(mut original: TraitItemFn, errors: &mut Errors) -> Method {
+fn method(mut original: TraitItemFn, service: &ServiceOptions, errors: &mut Errors) -> Method {
     make_outer(&mut original.attrs);
     let (rpc, _): (Vec<Attribute>, Vec<Attribute>) =
         original.attrs.iter().cloned().partition(|attribute| is_rpc(attribute.path()));
     let mut arguments = arguments(&original.sig);
     let requests = requests(&mut arguments);
+    let options = MethodOptions::read(&rpc, errors);
     Method {
         attributes: Attributes::sort(&original.attrs),
-        options: MethodOptions::read(&rpc, errors),
         arguments,
         requests,
-        output: output(&original.sig.output),
+        output: output(&original.sig, &options, service),
+        options,
+        sent_error: SentError::Declared,
         original,
     }
 }
@@ -99,16 +138,28 @@ fn requests(arguments: &mut Vec<Argument>) -> Option<Requests> {
     Some(Requests { argument: last, item })
 }
 
-fn output(written: &ReturnType) -> Output {
-    match written {
-        ReturnType::Default => Output::Value(Box::new(parse_quote!(()))),
-        ReturnType::Type(_, output) => match stream::responses(output) {
-            Some((_, item)) => {
-                Output::Stream(Box::new(Responses { item: item.clone(), original: Type::clone(output) }))
-            }
-            None => Output::Value(output.clone()),
-        },
-    }
+fn output(signature: &Signature, options: &MethodOptions, service: &ServiceOptions) -> Output {
+    let original = match &signature.output {
+        ReturnType::Default => parse_quote!(()),
+        ReturnType::Type(_, output) => future_output(signature).unwrap_or(output).clone(),
+    };
+    let value = stream::first_argument(&original);
+    let (form, item, is_in_result) = match (stream::returned(&original), value.and_then(stream::returned)) {
+        (Some((form, item)), _) => (form, item.clone(), false),
+        (None, Some((form, item))) => (form, item.clone(), true),
+        (None, None) if options.stream => {
+            let value = value.filter(|_| stream::is_named_result(&original));
+            let alias = borrowed::with_lifetime(value.unwrap_or(&original), "'static");
+            let private = located(&service.private_path(), alias.span());
+            (
+                StreamForm::Pinned,
+                parse_quote_spanned!(alias.span()=> <#alias as #private::Stream>::Item),
+                value.is_some(),
+            )
+        }
+        (None, None) => return Output::Value(Box::new(original)),
+    };
+    Output::Stream(Box::new(Responses { original, item, form, is_in_result }))
 }
 
 fn name(argument: &PatType, index: usize) -> Ident {

@@ -2,17 +2,33 @@
 
 use syn::{
     AngleBracketedGenericArguments, AssocType, GenericArgument, PathArguments, PathSegment, Token, TraitBound, Type,
-    TypeImplTrait, TypeParamBound, punctuated::Punctuated,
+    TypeImplTrait, TypeParamBound, parse_quote, punctuated::Punctuated, visit::Visit,
 };
+
+use crate::model::StreamForm;
 
 /// Returns the `T` if `ty` is a `Streaming<T>`.
 pub(crate) fn requests(ty: &Type) -> Option<&Type> {
+    streaming(last_segment(ty)?)
+}
+
+/// Removes parentheses, and the invisible groups of declarative macros.
+pub(crate) fn ungrouped(ty: &Type) -> &Type {
     match ty {
-        Type::Group(group) => requests(&group.elem),
-        Type::Paren(paren) => requests(&paren.elem),
-        Type::Path(path) => streaming(path.path.segments.last()?),
-        _ => None,
+        Type::Group(group) => ungrouped(&group.elem),
+        Type::Paren(paren) => ungrouped(&paren.elem),
+        _ => ty,
     }
+}
+
+pub(crate) fn last_segment(ty: &Type) -> Option<&PathSegment> {
+    let Type::Path(path) = ungrouped(ty) else { return None };
+    path.path.segments.last()
+}
+
+/// Returns the first type argument, such as the `T` of `Result<T, E>`.
+pub(crate) fn first_argument(ty: &Type) -> Option<&Type> {
+    types(last_segment(ty)?).next()
 }
 
 /// Returns the `T` if `segment` is `Streaming<T>`.
@@ -20,30 +36,71 @@ pub(crate) fn streaming(segment: &PathSegment) -> Option<&Type> {
     if segment.ident == "Streaming" { types(segment).next() } else { None }
 }
 
-/// Returns the stream in `Result<impl Stream<Item = T>, E>` or `impl Stream<Item = T>`, and its `T`.
-pub(crate) fn responses(output: &Type) -> Option<(&TypeImplTrait, &Type)> {
-    let opaque = match output {
-        Type::Group(group) => return responses(&group.elem),
-        Type::Paren(paren) => return responses(&paren.elem),
-        Type::Path(path) => opaque(types(path.path.segments.last()?).next()?)?,
-        Type::ImplTrait(opaque) => opaque,
-        _ => return None,
-    };
-    Some((opaque, item(&opaque.bounds)?))
+/// Returns the form and the item of a stream that a server can send.
+pub(crate) fn returned(ty: &Type) -> Option<(StreamForm, &Type)> {
+    if let Some(opaque) = opaque(ty) {
+        return Some((StreamForm::Opaque, item(&opaque.bounds)?));
+    }
+    let last = last_segment(ty)?;
+    let inner = types(last).next()?;
+    match &*last.ident.to_string() {
+        // With a lifetime, it is the alias of `futures`. Other crates add a `Result` to the items of theirs.
+        "BoxStream" if matches!(arguments(last)?.args.first()?, GenericArgument::Lifetime(_)) => {
+            Some((StreamForm::Pinned, inner))
+        }
+        "Pin" => Some((StreamForm::Pinned, boxed_item(inner, &["Send"])?)),
+        _ => Some((StreamForm::Boxed, boxed_item(ty, &["Send", "Unpin"])?)),
+    }
 }
 
-/// Returns whether the type is an `impl Trait` itself, and does not only contain one.
-pub(crate) fn is_opaque(ty: &Type) -> bool {
-    opaque(ty).is_some()
+/// Returns the `T` of a `Box<dyn Stream<Item = T>>` that has the `required` bounds.
+fn boxed_item<'a>(ty: &'a Type, required: &[&str]) -> Option<&'a Type> {
+    let last = last_segment(ty).filter(|last| last.ident == "Box")?;
+    let Type::TraitObject(object) = ungrouped(types(last).next()?) else { return None };
+    let has = |name: &&str| object.bounds.iter().any(|bound| named(bound, name).is_some());
+    item(&object.bounds).filter(|_| required.iter().all(has))
 }
 
-/// Like [`responses`], but returns a mutable reference to the stream.
+/// Returns whether `ty` is or contains an `impl Trait`.
+pub(crate) fn has_opaque_part(ty: &Type) -> bool {
+    struct Finder(bool);
+
+    impl Visit<'_> for Finder {
+        fn visit_type_impl_trait(&mut self, _: &TypeImplTrait) {
+            self.0 = true;
+        }
+    }
+
+    let mut finder = Finder(false);
+    finder.visit_type(ty);
+    finder.0
+}
+
+/// Returns the stream in `Result<impl Stream<Item = T>, E>` or `impl Stream<Item = T>`.
 pub(crate) fn responses_mut(output: &mut Type) -> Option<&mut TypeImplTrait> {
-    if is_opaque(output) { opaque_mut(output) } else { opaque_mut(first_argument_mut(output)?) }
+    if opaque(output).is_some() { opaque_mut(output) } else { opaque_mut(first_argument_mut(output)?) }
 }
 
-/// Returns the first type argument, such as the `T` of `Result<T, E>`.
-pub(crate) fn first_argument_mut(ty: &mut Type) -> Option<&mut Type> {
+/// Replaces the value of a `Result` or its alias with `()`, so that the type can be written outside of its method.
+pub(crate) fn without_value(result: &Type) -> Type {
+    let mut result = result.clone();
+    if let Some(value) = first_argument_mut(&mut result) {
+        *value = parse_quote!(());
+    }
+    result
+}
+
+/// Returns whether `ty` is `Result`, or has a name such as `StoreResult`.
+pub(crate) fn is_named_result(ty: &Type) -> bool {
+    last_segment(ty).is_some_and(|last| last.ident.to_string().ends_with("Result"))
+}
+
+/// Returns the `E` of `Result<T, E>`, or of an alias such as `StdResult<T, E>`.
+pub(crate) fn written_error(ty: &Type) -> Option<&Type> {
+    types(last_segment(ty)?).nth(1).filter(|_| is_named_result(ty))
+}
+
+fn first_argument_mut(ty: &mut Type) -> Option<&mut Type> {
     let segment = match ty {
         Type::Group(group) => return first_argument_mut(&mut group.elem),
         Type::Paren(paren) => return first_argument_mut(&mut paren.elem),
@@ -58,12 +115,7 @@ pub(crate) fn first_argument_mut(ty: &mut Type) -> Option<&mut Type> {
 }
 
 fn opaque(ty: &Type) -> Option<&TypeImplTrait> {
-    match ty {
-        Type::Group(group) => opaque(&group.elem),
-        Type::Paren(paren) => opaque(&paren.elem),
-        Type::ImplTrait(opaque) => Some(opaque),
-        _ => None,
-    }
+    if let Type::ImplTrait(opaque) = ungrouped(ty) { Some(opaque) } else { None }
 }
 
 fn opaque_mut(ty: &mut Type) -> Option<&mut TypeImplTrait> {
@@ -82,9 +134,18 @@ pub(crate) fn is_stream(bounds: &Bounds) -> bool {
 
 /// Returns the `T` of `Stream<Item = T>` in the bounds.
 pub(crate) fn item(bounds: &Bounds) -> Option<&Type> {
-    let arguments = bounds.iter().find_map(stream).and_then(arguments)?;
+    associated(bounds.iter().find_map(stream)?, "Item")
+}
+
+/// Returns the `T` of `impl Future<Output = T>`.
+pub(crate) fn awaited(ty: &Type) -> Option<&Type> {
+    associated(opaque(ty)?.bounds.iter().find_map(|bound| named(bound, "Future"))?, "Output")
+}
+
+fn associated<'a>(bound: &'a PathSegment, name: &str) -> Option<&'a Type> {
+    let arguments = arguments(bound)?;
     arguments.args.iter().find_map(|argument| match argument {
-        GenericArgument::AssocType(AssocType { ident, ty, .. }) if ident == "Item" => Some(ty),
+        GenericArgument::AssocType(AssocType { ident, ty, .. }) if ident == name => Some(ty),
         _ => None,
     })
 }
@@ -100,13 +161,7 @@ pub(crate) fn types(segment: &PathSegment) -> impl Iterator<Item = &Type> {
 
 /// Returns the type arguments if `ty` is a `Result<T, E>`. Does not recognize aliases.
 pub(crate) fn result_types(ty: &Type) -> Option<(&Type, &Type)> {
-    let path = match ty {
-        Type::Group(group) => return result_types(&group.elem),
-        Type::Paren(paren) => return result_types(&paren.elem),
-        Type::Path(path) => &path.path,
-        _ => return None,
-    };
-    let last = path.segments.last().filter(|last| last.ident == "Result")?;
+    let last = last_segment(ty).filter(|last| last.ident == "Result")?;
     let mut types = types(last);
     let pair = (types.next()?, types.next()?);
     types.next().is_none().then_some(pair)
@@ -116,8 +171,12 @@ pub(crate) fn result_types(ty: &Type) -> Option<(&Type, &Type)> {
 pub(crate) type Bounds = Punctuated<TypeParamBound, Token![+]>;
 
 fn stream(bound: &TypeParamBound) -> Option<&PathSegment> {
+    named(bound, "Stream")
+}
+
+fn named<'a>(bound: &'a TypeParamBound, name: &str) -> Option<&'a PathSegment> {
     match bound {
-        TypeParamBound::Trait(TraitBound { path, .. }) => path.segments.last().filter(|last| last.ident == "Stream"),
+        TypeParamBound::Trait(TraitBound { path, .. }) => path.segments.last().filter(|last| last.ident == name),
         _ => None,
     }
 }
@@ -154,7 +213,8 @@ mod tests {
 
     #[test]
     fn recognizes_streams_of_responses_with_and_without_a_result() {
-        let item: fn(&Type) -> Option<&Type> = |ty| responses(ty).map(|(_, item)| item);
+        let item: fn(&Type) -> Option<&Type> =
+            |ty| returned(ty).or_else(|| returned(first_argument(ty)?)).map(|(_, item)| item);
         check("Result<impl Stream<Item = T>, E>", item, Some("T"));
         check("io::Result<impl Send + futures::Stream<Item = T> + Unpin>", item, Some("T"));
         check("impl Stream<Item = T>", item, Some("T"));

@@ -45,8 +45,9 @@ fn client(input: &Input, service: &Service) -> String {
 }
 
 fn server(input: &Input, service: &Service) -> String {
-    let documentation = format!(" The handler trait and the server of the service `{}`.", service.name);
     let handler = &service.expansion.handler;
+    let content = if handler.is_empty() { "server" } else { "handler trait and the server" };
+    let documentation = format!(" The {content} of the service `{}`.", service.name);
     let server = &service.expansion.server;
     let import = &service.import;
     unparse(input, service, &documentation, &quote!(#import use super::*; #handler #server))
@@ -79,7 +80,8 @@ fn module(input: &Input, service: &Service, parts: Parts) -> String {
         let imports = input.imports.iter().map(|import| copy(import, parts));
         let methods = &service.expansion.methods;
         let import = &service.import;
-        quote!(#(#imports)* #import #methods)
+        let supertraits = supertraits(input, service);
+        quote!(#(#imports)* #import #supertraits #methods)
     });
     let has_documentation = input.attributes.iter().any(|attribute| attribute.path().is_ident("doc"));
     let documentation = (!has_documentation).then(|| {
@@ -99,6 +101,13 @@ fn module(input: &Input, service: &Service, parts: Parts) -> String {
         #shared
     };
     text(input, service, tokens)
+}
+
+/// Imports the other services of the definition that are supertraits of `service`.
+fn supertraits(input: &Input, service: &Service) -> TokenStream {
+    let import = |other: &Service| format!("use super::{}::{};", folder::module(&other.folder), other.name);
+    let imports = input.services.iter().filter(|other| service.supertraits.contains(&other.name)).map(import);
+    imports.collect::<String>().parse().unwrap_or_default()
 }
 
 /// Returns an import of the definition for `mod.rs`. It hides the one in `types.rs`, so it must be as visible.
@@ -129,7 +138,7 @@ fn precedence(input: &Input, service: &Service, parts: Parts) -> TokenStream {
     if parts.types {
         imports.extend(input.shared_items.iter().map(|item| item.import_from(&format_ident!("types"))));
     }
-    if parts.server {
+    if parts.server && !service.expansion.handler.is_empty() {
         imports.extend(service.handler.import_from(&format_ident!("server")));
     }
     imports

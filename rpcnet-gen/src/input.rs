@@ -49,6 +49,8 @@ pub(crate) struct Service {
     pub(crate) name: Ident,
     pub(crate) folder: String,
     pub(crate) handler: Named,
+    /// The supertraits that are named without a module.
+    pub(crate) supertraits: Vec<Ident>,
     /// The import that each part of the expansion needs.
     pub(crate) import: TokenStream,
     /// The attribute that marks an item as generated.
@@ -162,6 +164,7 @@ impl Definition {
         let Self { options, service } = self;
         let name = service.ident.clone();
         let handler = Named::new(&name, &service.vis, &service.attrs);
+        let supertraits = scope::supertraits(&service);
         let found = RefCell::new(None);
         let read = |name: &str| {
             let path = lock::path(path, name)?;
@@ -179,6 +182,7 @@ impl Definition {
                 folder: folder::of(&name),
                 name,
                 handler,
+                supertraits,
                 mark: mark(&import)?,
                 import,
                 expansion,

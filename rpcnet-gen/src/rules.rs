@@ -31,7 +31,13 @@ pub(crate) fn file(services: &[&ItemTrait], items: &[Item], scope: &Scope, error
     for service in services.iter().filter(|_| !items.iter().any(imports_from_crate)) {
         let mut finder = GeneratedNames::of(service, scope, errors);
         items.iter().filter(|item| !matches!(item, Item::Mod(_))).for_each(|item| finder.visit_item(item));
-        services.iter().filter(|other| other.ident != service.ident).for_each(|other| finder.visit_item_trait(other));
+        for other in services.iter().filter(|other| other.ident != service.ident) {
+            // The module of a service imports its supertraits.
+            let supertraits = scope::supertraits(other);
+            let mut finder = GeneratedNames::of(service, scope, errors);
+            finder.names.retain(|name| *name != service.ident || !supertraits.contains(name));
+            finder.visit_item_trait(other);
+        }
     }
     let others = items.iter().filter(|item| !matches!(item, Item::Use(_)));
     let code = quote!(#(#services)* #(#others)*);

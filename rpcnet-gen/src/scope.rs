@@ -2,7 +2,7 @@
 
 use proc_macro2::{Ident, TokenStream, TokenTree};
 use quote::quote;
-use syn::{Attribute, Item, ItemUse, UseTree, Visibility, parse_quote};
+use syn::{Attribute, Item, ItemTrait, ItemUse, TypeParamBound, UseTree, Visibility, WherePredicate, parse_quote};
 
 /// The names of the items in the definition.
 #[derive(Default)]
@@ -126,6 +126,18 @@ pub(crate) fn bound(tree: &UseTree, names: &mut Vec<Ident>) {
         UseTree::Group(group) => group.items.iter().for_each(|tree| bound(tree, names)),
         UseTree::Glob(_) => {}
     }
+}
+
+/// Returns the supertraits that are named without a module.
+pub(crate) fn supertraits(service: &ItemTrait) -> Vec<Ident> {
+    let name = |bound: &TypeParamBound| match bound {
+        TypeParamBound::Trait(bound) if bound.path.segments.len() == 1 => Some(bound.path.segments[0].ident.clone()),
+        _ => None,
+    };
+    let predicates = service.generics.where_clause.iter().flat_map(|clause| &clause.predicates);
+    let further = predicates
+        .filter_map(|predicate| if let WherePredicate::Type(of) = predicate { Some(&of.bounds) } else { None });
+    service.supertraits.iter().chain(further.flatten()).filter_map(name).collect()
 }
 
 pub(crate) fn has_glob(tree: &UseTree) -> bool {

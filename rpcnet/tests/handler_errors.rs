@@ -66,6 +66,57 @@ impl Library for Files {
     }
 }
 
+#[derive(Debug, thiserror::Error, Serialize, Deserialize)]
+enum Skipping {
+    #[error("missing")]
+    Missing,
+    #[serde(skip)]
+    #[error("no disk")]
+    Disk(#[source] io::Error),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+enum OnlyDebug {
+    Missing,
+    #[serde(skip)]
+    Disk(#[expect(dead_code, reason = "only `Debug` reads it")] String),
+}
+
+#[rpcnet::service]
+trait Unsendable {
+    async fn error(&self) -> Result<(), Skipping> {
+        Err(Skipping::Disk(io::Error::other("secret")))
+    }
+
+    async fn item(&self) -> impl Stream<Item = Result<(), OnlyDebug>> {
+        stream::iter([Err(OnlyDebug::Disk("secret".into()))])
+    }
+
+    async fn value(&self) -> OnlyDebug {
+        OnlyDebug::Disk("secret".into())
+    }
+
+    async fn opaque(&self) -> anyhow::Result<()> {
+        Err(anyhow::anyhow!("secret").context("no index"))
+    }
+}
+
+impl Unsendable for () {}
+
+async fn unsendable_results_reach_the_log(log: &Errors) -> Result<(), Box<dyn std::error::Error>> {
+    let client = UnsendableClient::new(InProcess::new(UnsendableServer::new(())));
+    let check = |result: &dyn fmt::Debug, text: &str| {
+        let (result, log) = (format!("{result:?}"), log.take());
+        assert!(result.contains("see the log") && !result.contains("secret"), "{result}");
+        assert!(log.contains(text) && log.lines().count() == 1, "{log}");
+    };
+    check(&client.error().await, "Unsendable.error failed: no disk: secret");
+    check(&client.item().await?.next().await, r#"Unsendable.item failed: Disk("secret")"#);
+    check(&client.value().await, "OnlyDebug::Disk cannot be serialized");
+    check(&client.opaque().await, "no index: secret");
+    Ok(())
+}
+
 #[derive(Clone, Default)]
 struct Errors(Arc<Mutex<Vec<String>>>);
 
@@ -102,6 +153,7 @@ fn library(checker: impl rpcnet::Channel) -> InProcess {
 async fn unexpected_errors_reach_only_the_log() -> Result<(), Box<dyn std::error::Error>> {
     let log = Errors::default();
     tracing::subscriber::set_global_default(tracing_subscriber::registry().with(log.clone()))?;
+    unsendable_results_reach_the_log(&log).await?;
     let file = tempfile::NamedTempFile::new()?;
     let path = file.path().display().to_string();
     let lines = |line: &str| stream::iter([line.to_owned()]);

@@ -61,6 +61,30 @@ impl Warnings {
     }
 }
 
+#[rpcnet::service]
+trait Parent {
+    async fn inherited(&self) {}
+}
+
+#[rpcnet::service]
+trait Child: Parent {
+    async fn own(&self) {}
+}
+
+impl Parent for () {}
+impl Child for () {}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn supertrait_that_is_not_served_is_logged() {
+    const WARNING: &str = "`Child` is served without its supertrait `Parent`";
+    let warnings = Warnings::of_all_tests();
+    let child = || rpcnet::Server::builder(development().build().expect("valid")).service(ChildServer::new(()));
+    let _both = child().service(ParentServer::new(())).start().await.expect("a free port");
+    assert!(!warnings.contain(WARNING));
+    let _alone = child().start().await.expect("a free port");
+    assert!(warnings.contain(WARNING));
+}
+
 #[cfg(feature = "websocket")]
 #[test]
 fn mistyped_origins_and_socket_paths_are_logged_with_a_correction() {

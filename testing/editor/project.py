@@ -27,6 +27,7 @@ class Form:
 
 
 VALUE = "Result<User, CallError<Failure>>"
+OPAQUE = "Result<User, CallError<HandlerError>>"
 PLAIN = "Result<User, RpcError>"
 STREAM = "Result<{Stream}<User, Failure>, CallError<Failure>>"
 PLAIN_STREAM = "Result<Plain{Stream}<User>, RpcError>"
@@ -34,6 +35,9 @@ FORMS = [
     Form("written_out", "Result<User, Failure>", VALUE),
     Form("aliased", "Outcome<User>", VALUE),
     Form("qualified", "errors::Result<User>", VALUE),
+    Form("opaque_aliased", "anyhow::Result<User>", OPAQUE),
+    Form("opaque_written_out", "Result<User, Box<dyn std::error::Error + Send + Sync>>", OPAQUE),
+    Form("boxed", "Outcome<std::pin::Pin<Box<dyn Stream<Item = Outcome<User>> + Send>>>", STREAM),
     Form("named", "User", PLAIN),
     Form("standard", "Vec<User>", "Result<Vec<User>, RpcError>"),
     Form("nothing", "", "Result<(), RpcError>"),
@@ -117,6 +121,40 @@ pub mod forbidding {
     }
 }
 """
+
+# Traits whose clients implement them, and the types of the variables in their callers.
+EXISTING = """use crate::*;
+
+impl From<rpcnet::RpcError> for Failure { fn from(_: rpcnet::RpcError) -> Self { Self } }
+
+#[rpcnet::service]
+#[async_trait::async_trait]
+pub trait Reader: Send + Sync {
+    async fn find(&self, name: &str, like: &[&User]) -> anyhow::Result<User>;
+    async fn first(&self) -> Outcome<User>;
+    #[rpc(skip)]
+    async fn fill(&self, user: &mut User) -> Result<(), Failure>;
+    fn key(&self) -> u8 { 0 }
+}
+
+#[rpcnet::service(implement, error = Failure)]
+pub trait Writer: Reader {
+    type Error;
+    async fn save(&self, user: &User) -> Result<User, Self::Error>;
+}
+
+pub async fn call(reader: ReaderClient, writer: WriterClient, user: &User) {
+    let _own = reader.find("a", &[user]).await;
+    let _aliased = reader.first().await;
+    let _named = writer.save(user).await;
+    let object: std::sync::Arc<dyn Reader> = std::sync::Arc::new(reader);
+    let _declared = object.first().await;
+    let _server = ReaderServer::from_arc(object);
+    let _inherited = rpcnet::channels::Remote(writer).first().await;
+}
+"""
+DECLARED = "Result<User, Failure>"
+EXISTING_TYPES = {"_own": OPAQUE, "_aliased": VALUE, "_named": VALUE, "_declared": DECLARED, "_inherited": DECLARED}
 INVALID = """#[rpcnet::service]
 pub trait Invalid {
     async fn valid(&self);
@@ -132,7 +170,8 @@ def api() -> str:
     values = "".join(f"    {form.signature.replace('fn ', 'fn v_')};\n" for form in FORMS if not form.returns_stream)
     streams = "".join(f"    {form.signature.replace('fn ', 'fn s_')};\n" for form in FORMS if form.returns_stream)
     return (
-        f"{TYPES}\npub mod attributes;\n\n#[rpcnet::service(blocking)]\npub trait Users {{\n{methods}}}\n"
+        f"{TYPES}\npub mod attributes;\npub mod existing;\n\n"
+        f"#[rpcnet::service(blocking)]\npub trait Users {{\n{methods}}}\n"
         f"#[rpcnet::service]\npub trait Values {{\n{values}}}\n"
         f"#[rpcnet::service]\npub trait Streams {{\n{streams}}}\n{CONTROL}"
     )
@@ -163,11 +202,13 @@ def write(workspace: Path) -> None:
         "Cargo.toml": 'workspace = { members = ["api", "app"], resolver = "3" }\n'
         "profile.dev = { debug = false, incremental = false }\n",
         "api/Cargo.toml": 'package = { name = "api", edition = "2024" }\n[dependencies]\n'
+        'anyhow = "1"\nasync-trait = "0.1"\n'
         f'rpcnet.path = "{ROOT}/rpcnet"\nserde = {{ version = "1", features = ["derive"] }}\n',
         "api/src/lib.rs": api(),
         "api/src/attributes.rs": ATTRIBUTES,
+        "api/src/existing.rs": EXISTING,
         "app/Cargo.toml": 'package = { name = "app", edition = "2024" }\n[dependencies]\n'
-        f'api.path = "../api"\nrpcnet.path = "{ROOT}/rpcnet"\n',
+        f'anyhow = "1"\napi.path = "../api"\nrpcnet.path = "{ROOT}/rpcnet"\n',
         "app/src/lib.rs": app(),
         "app/examples/Invalid.rs": INVALID,
         **{f"app/examples/{name}.rs": stub(name) for name in ("Values", "Streams", "Watching")},

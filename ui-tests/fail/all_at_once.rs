@@ -4,7 +4,7 @@
 pub mod api {
     #[rpcnet::service(nam = "api.Greeting")]
     pub trait Greeting {
-        fn greet(&self, name: &str) -> String;
+        fn greet(&self, name: &mut str) -> String;
         #[rpc(timeout = "5x")]
         async fn wave(&mut self, (x, y): (i64, i64)) -> Result<(), String>;
         async fn leave(&self) -> Result<(), String>;

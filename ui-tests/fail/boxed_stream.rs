@@ -1,11 +1,10 @@
-// The return type of a method with a stream of responses is `impl Stream`, so a box is not needed.
-// Remedy: return `impl Stream`.
+// A server polls a returned stream on any of its threads.
+// Remedy: return `impl Stream`, `BoxStream<'static, T>` or `Pin<Box<dyn Stream<Item = T> + Send>>`.
 
 #[rpcnet::service]
 pub trait Telemetry {
-    async fn watch(&self) -> Result<std::pin::Pin<Box<dyn Stream<Item = Result<u32, String>> + Send>>, String>;
-    async fn follow(&self) -> Result<Box<dyn Stream<Item = u32>>, String>;
-    async fn listen(&self) -> Result<BoxStream<'static, Result<u32, String>>, String>;
+    async fn follow(&self) -> Result<Box<dyn futures::Stream<Item = u32>>, String>;
+    async fn listen(&self) -> futures::stream::LocalBoxStream<'static, u32>;
 }
 
 fn main() {}

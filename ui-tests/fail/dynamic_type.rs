@@ -3,7 +3,7 @@
 
 #[rpcnet::service]
 pub trait Greeting {
-    async fn load(&self, shape: Box<dyn std::any::Any>) -> Result<(), Box<dyn std::error::Error>>;
+    async fn load(&self, shape: Box<dyn std::any::Any>) -> Result<(), Box<dyn std::fmt::Debug>>;
 }
 
 fn main() {}

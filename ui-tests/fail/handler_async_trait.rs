@@ -1,5 +1,5 @@
 // `#[async_trait]` changes the signature of the handler's methods, so that they no longer match the trait.
-// Remedy: remove `#[async_trait]`.
+// Remedy: remove `#[async_trait]`, or put it on the trait too.
 
 #[rpcnet::service]
 pub trait Greeting {

@@ -1,5 +1,5 @@
-// A client calls a service, but it is not a handler. Its errors are different: a call can also fail on its way.
-// Remedy: take a client where the service is called, and implement the trait for handlers.
+// Without `#[async_trait]` or the option `implement`, a client does not implement its trait.
+// Remedy: pass a handler, or add that option.
 
 #[rpcnet::service]
 pub trait Greeting {

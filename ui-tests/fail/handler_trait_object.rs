@@ -1,5 +1,5 @@
 // The trait has async methods, so it cannot be a trait object.
-// Remedy: use a type parameter. Code that calls the service can take a client instead.
+// Remedy: add `#[async_trait]`, or use a type parameter. Code that calls the service can take a client instead.
 
 #[rpcnet::service]
 pub trait Greeting {

@@ -6,7 +6,7 @@ pub trait Greeting {
     async fn consume(self) -> Result<(), String>;
     async fn change(&mut self) -> Result<(), String>;
     async fn share(self: std::sync::Arc<Self>) -> Result<(), String>;
-    async fn borrow<'a>(&'a self) -> Result<(), String>;
+    async fn borrow(&'static self) -> Result<(), String>;
 }
 
 fn main() {}

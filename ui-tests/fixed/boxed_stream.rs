@@ -1,8 +1,5 @@
-use rpcnet::prelude::*;
-
 #[rpcnet::service]
 pub trait Telemetry {
-    async fn watch(&self) -> Result<impl Stream<Item = Result<u32, String>>, String>;
-    async fn follow(&self) -> Result<impl Stream<Item = Result<u32, String>>, String>;
-    async fn listen(&self) -> Result<impl Stream<Item = Result<u32, String>>, String>;
+    async fn follow(&self) -> Result<impl futures::Stream<Item = u32>, String>;
+    async fn listen(&self) -> futures::stream::BoxStream<'static, u32>;
 }

@@ -2,22 +2,24 @@
 
 use syn::{Pat, Type};
 
+use super::OR_SKIP;
 use super::types::{Unsupported, unsupported};
 use crate::errors::Errors;
 use crate::model::{Argument, Method};
+use crate::{borrowed, stream};
 
 /// The maximum length of the tuples that implement rpcnet's `Arguments`.
 const ARGUMENTS_MAX: usize = 16;
 
 pub(super) fn run(method: &Method, errors: &mut Errors) {
     too_many_arguments(method, errors);
-    let requests = method.requests.iter().map(|requests| (&requests.argument, &requests.item));
-    let values = method.arguments.iter().map(|argument| (argument, &*argument.original.ty));
-    for (index, (argument, travels)) in values.chain(requests).enumerate() {
+    let requests = method.requests.iter().map(|requests| (&requests.argument, vec![requests.item.clone()]));
+    let values = method.arguments.iter().map(|argument| (argument, borrowed::leaves(&argument.original.ty)));
+    for (index, (argument, decoded)) in values.chain(requests).enumerate() {
         argument_attribute(argument, errors);
         argument_pattern(method, argument, errors);
         duplicate_argument(argument, method.arguments.get(..index).unwrap_or_default(), errors);
-        unsupported_argument(travels, errors);
+        decoded.iter().for_each(|ty| unsupported_argument(ty, errors));
     }
 }
 
@@ -62,11 +64,18 @@ fn duplicate_argument(argument: &Argument, earlier: &[Argument], errors: &mut Er
     }
 }
 
-fn unsupported_argument(travels: &Type, errors: &mut Errors) {
-    for unsupported in unsupported(travels) {
+fn mutable_argument(ty: &Type, errors: &mut Errors) {
+    errors.at(ty, format!("a handler cannot change the caller's value: return the new value, {OR_SKIP}"));
+}
+
+fn unsupported_argument(decoded: &Type, errors: &mut Errors) {
+    if matches!(stream::ungrouped(decoded), Type::Reference(reference) if reference.mutability.is_some()) {
+        return mutable_argument(decoded, errors);
+    }
+    for unsupported in unsupported(decoded) {
         match unsupported {
             Unsupported::Borrow { tokens, remedy } => {
-                let message = format!("arguments are sent to the server and cannot be borrowed: {remedy}");
+                let message = format!("this part of an argument cannot be borrowed: {remedy}, {OR_SKIP}");
                 errors.at(tokens, message);
             }
             other => other.report(errors),

@@ -1,15 +1,15 @@
 //! Rules for the qualifiers, receiver, name and attributes of a method.
 
-use quote::ToTokens;
+use quote::{ToTokens, format_ident};
 use syn::ext::IdentExt;
 use syn::punctuated::Punctuated;
-use syn::{Attribute, FnArg, Meta, Receiver, Signature, Token};
+use syn::{Attribute, FnArg, GenericParam, Meta, Receiver, Signature, Token, WherePredicate};
 
-use super::to_source;
+use super::{OR_SKIP, to_source};
 use crate::attributes::conditional_metas;
 use crate::errors::Errors;
 use crate::model::Method;
-use crate::names::{Names, RESERVED_BY_CLIENT, TABLE};
+use crate::names::{Names, RESERVED_BY_CLIENT, TABLE, mentions};
 use crate::options::{METHOD_OPTIONS, is_rpc};
 
 pub(super) fn run(names: &Names, method: &Method, errors: &mut Errors) {
@@ -18,7 +18,7 @@ pub(super) fn run(names: &Names, method: &Method, errors: &mut Errors) {
     conditional_option(method, errors);
     foreign_attribute(method, errors);
     qualified_method(signature, errors);
-    not_async(signature, errors);
+    not_async(method, errors);
     reserved_name(names, method, errors);
     generic_method(signature, errors);
     missing_receiver(signature, errors);
@@ -37,6 +37,7 @@ fn option_outside_rpc(method: &Method, errors: &mut Errors) {
             "rename" => " = \"wireName\"",
             "resume" => " = from",
             "cursor" => " = id",
+            "error" => " = MyError",
             _ => "",
         };
         errors.at(attribute, format!("`{option}` is an option of `rpc`: write `#[rpc({option}{value})]`"));
@@ -100,9 +101,10 @@ fn qualified_method(signature: &Signature, errors: &mut Errors) {
     }
 }
 
-fn not_async(signature: &Signature, errors: &mut Errors) {
-    if signature.asyncness.is_none() {
-        let message = format!("methods of a service must be async: write `async fn {}`", signature.ident);
+fn not_async(method: &Method, errors: &mut Errors) {
+    let signature = &method.original.sig;
+    if !method.is_async() {
+        let message = format!("methods of a service must be async: write `async fn {}`, {OR_SKIP}", signature.ident);
         errors.at(signature.fn_token, message);
     }
 }
@@ -124,11 +126,16 @@ fn reserved_name(names: &Names, method: &Method, errors: &mut Errors) {
 }
 
 fn generic_method(signature: &Signature, errors: &mut Errors) {
-    let message =
-        "generic methods are not supported: write one method for each type, without type parameters and `where`";
-    if !signature.generics.params.is_empty() {
-        errors.at(&signature.generics.params, message);
-    } else if let Some(clause) = &signature.generics.where_clause {
+    let generics = &signature.generics;
+    let message = format!(
+        "generic methods are not supported: write one method for each type, without type parameters and `where`, {OR_SKIP}"
+    );
+    let bounds_type = |predicate: &WherePredicate| !matches!(predicate, WherePredicate::Lifetime(_));
+    if generics.params.iter().any(|parameter| !matches!(parameter, GenericParam::Lifetime(_))) {
+        errors.at(&generics.params, message);
+    } else if let Some(clause) =
+        generics.where_clause.as_ref().filter(|clause| clause.predicates.iter().any(bounds_type))
+    {
         errors.at(clause, message);
     }
 }
@@ -137,7 +144,9 @@ fn missing_receiver(signature: &Signature, errors: &mut Errors) {
     if signature.receiver().is_none() {
         let comma = if signature.inputs.is_empty() { "" } else { ", .." };
         let name = &signature.ident;
-        let message = format!("methods of a service need `&self`: write `fn {name}(&self{comma})`");
+        let is_constructor = mentions(&signature.output.to_token_stream(), &format_ident!("Self"));
+        let or_skip = if is_constructor { format!(", {OR_SKIP}") } else { String::new() };
+        let message = format!("methods of a service need `&self`: write `fn {name}(&self{comma})`{or_skip}");
         errors.at(name, message);
     }
 }
@@ -149,8 +158,8 @@ fn receiver_by_value(signature: &Signature, errors: &mut Errors) {
         let message =
             "concurrent calls share the handler: write `&self`, and use a `Mutex` or an atomic for mutable state";
         errors.at(receiver, message);
-    } else if let Some((_, Some(lifetime))) = &receiver.reference {
-        errors.at(lifetime, "lifetimes of `self` are not supported: write `&self`");
+    } else if let Some(lifetime) = receiver.lifetime().filter(|lifetime| lifetime.ident == "static") {
+        errors.at(lifetime, "a call borrows the handler only until it ends: write `&self`");
     }
 }
 

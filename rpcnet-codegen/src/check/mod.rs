@@ -14,9 +14,13 @@ mod types;
 
 use quote::ToTokens;
 
+pub(crate) use self::service::not_send;
 use crate::errors::Errors;
 use crate::model::{Method, Service};
 use crate::names::Names;
+
+/// The second remedy for a method that cannot be remote.
+const OR_SKIP: &str = "or leave the method out with `#[rpc(skip)]`";
 
 /// Formats `tokens` as source code, without the additional spaces of `to_string`.
 pub(crate) fn to_source(tokens: impl ToTokens) -> String {
@@ -29,7 +33,7 @@ pub(crate) fn to_source(tokens: impl ToTokens) -> String {
 
 /// Reports all errors of `service`.
 pub(crate) fn run(service: &Service, errors: &mut Errors) {
-    if service::rewritten_by_async_trait(service, errors) {
+    if service::async_trait(service, errors) {
         return;
     }
     self::service(service, errors);
@@ -48,7 +52,10 @@ pub(crate) fn service(service: &Service, errors: &mut Errors) {
 pub(crate) fn method(names: &Names, method: &Method, errors: &mut Errors) {
     method::run(names, method, errors);
     arguments::run(method, errors);
-    output::run(method, errors);
+    // A synchronous method may return a future, which `async` replaces.
+    if method.is_async() {
+        output::run(method, errors);
+    }
     requests::run(method, errors);
     responses::run(method, errors);
     resume::run(method, errors);

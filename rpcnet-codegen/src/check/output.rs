@@ -2,12 +2,26 @@
 
 use syn::Type;
 
-use super::types::{Unsupported, unsupported};
+use super::types::{Unsupported, starts_with_self, unsupported};
 use crate::errors::Errors;
 use crate::model::Method;
+use crate::sent_error::{SentError, is_boxed_error};
+use crate::{borrowed, stream};
 
 pub(super) fn run(method: &Method, errors: &mut Errors) {
-    unsupported_output(method.output.responded(), errors);
+    let responded = method.output.responded();
+    let is_replaced = |error: &&Type| match method.sent_error {
+        SentError::Declared => false,
+        SentError::Detected => is_boxed_error(error),
+        // The error must not depend on the handler or the call, unless it is the trait's open error.
+        SentError::Named(_) => {
+            let is_open = matches!(stream::ungrouped(error), Type::Path(path) if starts_with_self(&path.path));
+            let has_self = unsupported(error).iter().any(|part| matches!(part, Unsupported::Implementor(_)));
+            is_open || !(has_self || borrowed::borrows(error))
+        }
+    };
+    let value = stream::written_error(responded).filter(is_replaced).and(stream::first_argument(responded));
+    unsupported_output(value.unwrap_or(responded), errors);
 }
 
 fn unsupported_output(output: &Type, errors: &mut Errors) {

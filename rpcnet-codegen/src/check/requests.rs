@@ -6,7 +6,7 @@ use super::to_source;
 use super::types::{Stream, StreamKind, streams};
 use crate::errors::Errors;
 use crate::model::Method;
-use crate::stream;
+use crate::{borrowed, stream};
 
 pub(super) fn run(method: &Method, errors: &mut Errors) {
     idempotent_stream(method, errors);
@@ -22,7 +22,7 @@ pub(super) fn run(method: &Method, errors: &mut Errors) {
             has_stream = true;
             continue;
         }
-        for stream in streams(ty) {
+        for stream in borrowed::leaves(ty).iter().flat_map(streams) {
             match stream.kind {
                 StreamKind::Requests => nested_request_stream(&stream, errors),
                 StreamKind::Opaque | StreamKind::Boxed => foreign_request_stream(&stream, errors),

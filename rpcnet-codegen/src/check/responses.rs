@@ -1,13 +1,16 @@
-//! Rules for the stream of responses, `impl Stream<Item = T>`.
+//! Rules for the stream of responses, such as `impl Stream<Item = T>`.
 
 use quote::ToTokens;
-use syn::Type;
+use syn::{Lifetime, Type};
 
 use super::to_source;
 use super::types::{Stream, StreamKind, streams};
+use crate::borrowed;
 use crate::errors::Errors;
-use crate::model::{Method, Output, Responses};
+use crate::model::{Method, Output, Responses, StreamForm};
+use crate::names::mentions;
 use crate::returned::Returned;
+use crate::sent_error::SentError;
 use crate::stream::result_types;
 
 pub(super) fn run(method: &Method, errors: &mut Errors) {
@@ -27,7 +30,12 @@ pub(super) fn run(method: &Method, errors: &mut Errors) {
                 nested_response_stream(&responses.original, &stream, errors);
             }
         }
-        Output::Stream(responses) => stream_error_differs(responses, errors),
+        Output::Stream(responses) => {
+            stream_borrows_argument(method, responses, errors);
+            if !matches!(method.sent_error, SentError::Named(_)) {
+                stream_error_differs(responses, errors);
+            }
+        }
     }
 }
 
@@ -38,8 +46,32 @@ fn returned_streaming(output: &Type, stream: &Stream, errors: &mut Errors) {
 }
 
 fn boxed_stream(output: &Type, stream: &Stream, errors: &mut Errors) {
-    let message = format!("a boxed stream is not needed: write `{}`", written(output, stream));
+    if syn::parse2(stream.tokens.clone()).is_ok_and(|ty| crate::stream::returned(&ty).is_some()) {
+        return nested_response_stream(output, stream, errors);
+    }
+    let item = stream.item.as_ref().map_or_else(|| "T".to_owned(), to_source);
+    let message = format!(
+        "this stream may not be pinned and `Send`: write `BoxStream<'_, {item}>` with its lifetime, or \
+         `#[rpc(stream)]` for an alias of it"
+    );
     errors.at(&stream.tokens, message);
+}
+
+/// Rejects a stream that may borrow an argument, which the server lends only until the method has returned.
+fn stream_borrows_argument(method: &Method, responses: &Responses, errors: &mut Errors) {
+    let generics = &method.original.sig.generics;
+    let has = |ty: &Type, name: &Lifetime| mentions(&ty.to_token_stream(), &name.ident);
+    let shares_lifetime = |ty: &Type| {
+        generics.lifetimes().any(|name| has(ty, &name.lifetime) && has(&responses.original, &name.lifetime))
+    };
+    let mut lent = method.arguments.iter().map(|argument| &*argument.original.ty).filter(|ty| borrowed::depth(ty) > 0);
+    if let Some(ty) = lent.find(|ty| responses.form == StreamForm::Opaque || shares_lifetime(ty)) {
+        let message = format!(
+            "the returned stream would borrow this argument: take it by value, or return `BoxStream<'static, {}>`",
+            to_source(&responses.item)
+        );
+        errors.at(ty, message);
+    }
 }
 
 fn stream_without_item(output: &Type, stream: &Stream, errors: &mut Errors) {

@@ -4,24 +4,32 @@ use std::collections::HashMap;
 
 use proc_macro2::TokenStream;
 use quote::ToTokens;
-use syn::{Attribute, ItemTrait, TraitItem};
+use syn::{ItemTrait, TraitItem};
 
 use crate::errors::Errors;
 use crate::model::{Method, Service};
+use crate::names::mentions;
 use crate::options::is_rpc;
+use crate::sent_error::OpenError;
 use crate::stream;
 
 pub(super) fn run(service: &Service, errors: &mut Errors) {
     unsafe_trait(&service.original, errors);
-    generic_trait(&service.original, errors);
+    if is_generic(service) {
+        generic_trait(&service.original, errors);
+    } else {
+        open_error(service, errors);
+    }
     rpc_on_trait(&service.original, errors);
-    async_trait(&service.original, errors);
     for item in &service.original.items {
-        associated_item(item, errors);
+        associated_item(service, item, errors);
         visible_method(item, errors);
     }
     if service.syntax_error.is_none() {
-        empty_trait(&service.original, errors);
+        empty_trait(service, errors);
+    }
+    for method in &service.local {
+        skipped_with_option(method, errors);
     }
     duplicate_method(&service.methods, errors);
     duplicate_wire_name(&service.methods, errors);
@@ -38,10 +46,37 @@ fn unsafe_trait(original: &ItemTrait, errors: &mut Errors) {
 
 /// Rejects generic traits, because the name on the wire does not tell which types a generic service would use.
 fn generic_trait(original: &ItemTrait, errors: &mut Errors) {
-    if !original.generics.params.is_empty() {
-        let message = "generic services are not supported: write one trait for each type, or use an enum of the types; \
-             the handler can still be generic";
-        errors.at(&original.generics.params, message);
+    let message = "generic services are not supported: write one trait for each type, or use an enum of the types; \
+         the handler can still be generic";
+    errors.at(&original.generics.params, message);
+}
+
+/// Returns whether the trait has a parameter that is more than the error of its methods.
+fn is_generic(service: &Service) -> bool {
+    let Some(OpenError::Parameter(name)) = &service.open_error else {
+        return !service.original.generics.params.is_empty();
+    };
+    service.methods.iter().any(|method| {
+        let responded = method.output.responded();
+        let value = stream::written_error(responded).and(stream::first_argument(responded)).unwrap_or(responded);
+        mentions(&method.original.sig.inputs.to_token_stream(), name) || mentions(&value.to_token_stream(), name)
+    })
+}
+
+fn open_error(service: &Service, errors: &mut Errors) {
+    if let (Some(open), None) = (&service.open_error, &service.options.error) {
+        let message = format!(
+            "each implementation chooses `{}`, but clients need one type: name it with \
+             `#[rpcnet::service(error = MyError)]`",
+            open.name()
+        );
+        errors.at(open.name(), message);
+    }
+}
+
+fn skipped_with_option(method: &Method, errors: &mut Errors) {
+    if let Some(option) = method.options.of_calls.first() {
+        errors.at(option, "a skipped method is never called remotely: remove `skip`, or its other options");
     }
 }
 
@@ -53,31 +88,32 @@ fn rpc_on_trait(original: &ItemTrait, errors: &mut Errors) {
     }
 }
 
-const WITHOUT_ASYNC_TRAIT: &str =
-    "a service supports `async fn` without `#[async_trait]`: remove it here and from the `impl`";
-
-fn async_trait(original: &ItemTrait, errors: &mut Errors) {
-    let is_async_trait =
-        |attribute: &&Attribute| attribute.path().segments.last().is_some_and(|last| last.ident == "async_trait");
-    for attribute in original.attrs.iter().filter(is_async_trait) {
-        errors.at(attribute, WITHOUT_ASYNC_TRAIT);
-    }
+/// Returns the error of a trait whose futures are never `Send`. It does not apply in a browser, which has no server.
+pub(crate) fn not_send(service: &Service) -> Option<syn::Error> {
+    let uses = &service.async_trait;
+    let message = "a server moves calls between threads: remove `(?Send)` here and from the implementations";
+    let first = uses.not_send.first().filter(|_| uses.not_send.len() == uses.attributes.len());
+    first.map(|meta| syn::Error::new_spanned(meta, message))
 }
 
 /// Returns whether an `#[async_trait]` above `#[rpcnet::service]` has rewritten the methods, and reports it. The caller
 /// then skips all other rules, because their errors would refer to code that the user has not written.
-pub(super) fn rewritten_by_async_trait(service: &Service, errors: &mut Errors) -> bool {
-    let lifetimes = service.methods.iter().flat_map(|method| method.original.sig.generics.lifetimes());
+pub(super) fn async_trait(service: &Service, errors: &mut Errors) -> bool {
+    let methods = service.methods.iter().chain(&service.local);
+    let lifetimes = methods.flat_map(|method| method.original.sig.generics.lifetimes());
     // `#[async_trait]` adds a lifetime with this name, whose span is that of the attribute.
     let generated = lifetimes.map(|parameter| &parameter.lifetime).find(|lifetime| lifetime.ident == "async_trait");
     if let Some(lifetime) = generated {
-        errors.at(lifetime, WITHOUT_ASYNC_TRAIT);
+        errors.at(lifetime, "`#[async_trait]` is above `#[rpcnet::service]`: write it below");
     }
     generated.is_some()
 }
 
-fn associated_item(item: &TraitItem, errors: &mut Errors) {
+fn associated_item(service: &Service, item: &TraitItem, errors: &mut Errors) {
     let (kind, token) = match item {
+        TraitItem::Type(item) if service.is_open_error(&item.ident) => return,
+        // Local methods may use them.
+        TraitItem::Const(_) | TraitItem::Type(_) if service.is_implemented() => return,
         TraitItem::Const(item) => ("constants", item.const_token.to_token_stream()),
         TraitItem::Type(item) => ("types", item.type_token.to_token_stream()),
         TraitItem::Macro(item) => ("macro calls", item.mac.path.to_token_stream()),
@@ -110,9 +146,12 @@ fn visible_method(item: &TraitItem, errors: &mut Errors) {
     errors.at(qualifier, message);
 }
 
-fn empty_trait(original: &ItemTrait, errors: &mut Errors) {
-    if original.items.is_empty() {
-        let message = "a service needs at least one method, such as `async fn greet(&self, name: String) \
+/// Rejects a trait without remote methods, unless it combines its supertraits.
+fn empty_trait(service: &Service, errors: &mut Errors) {
+    let original = &service.original;
+    let combines = service.is_implemented() && !service.supertraits().is_empty();
+    if original.items.len() == service.local.len() && !combines {
+        let message = "a service needs at least one async method, such as `async fn greet(&self, name: String) \
              -> Result<String, GreetError>;`";
         errors.at(&original.ident, message);
     }

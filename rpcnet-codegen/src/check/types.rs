@@ -10,6 +10,7 @@ use syn::{
 
 use super::to_source;
 use crate::errors::Errors;
+use crate::sent_error::has_error_bound;
 use crate::stream;
 
 /// A part of a type that cannot be serialized.
@@ -22,6 +23,8 @@ pub(super) enum Unsupported {
     Opaque(TokenStream),
     /// `dyn Trait`
     Dynamic(TokenStream),
+    /// `dyn Error`
+    AnyError(TokenStream),
     /// A pointer to data or to a function.
     Pointer(TokenStream),
     /// `_`
@@ -56,6 +59,7 @@ impl Unsupported {
                 errors.at(tokens, format!("`impl Trait` cannot be deserialized: use a concrete type; {REMOTE_OBJECT}"));
             }
             Self::Dynamic(tokens) => dynamic_type(tokens, errors),
+            Self::AnyError(tokens) => dynamic_error(tokens, errors),
             Self::Pointer(tokens) => pointer_type(tokens, errors),
             Self::Inferred(tokens) => inferred_type(tokens, errors),
             Self::Implementor(tokens) => self_type(tokens, errors),
@@ -66,6 +70,12 @@ impl Unsupported {
 fn dynamic_type(tokens: TokenStream, errors: &mut Errors) {
     let message = "trait objects cannot be deserialized: use a concrete type, such as an enum";
     errors.at(tokens, format!("{message}; {REMOTE_OBJECT}"));
+}
+
+fn dynamic_error(tokens: TokenStream, errors: &mut Errors) {
+    let message = "trait objects cannot be deserialized: return `Box<dyn Error>` only as the error of the method's \
+         `Result`, and use `rpcnet::HandlerError` or a `String` elsewhere";
+    errors.at(tokens, message);
 }
 
 const REMOTE_OBJECT: &str = "for a remote object, send an id that later calls pass";
@@ -143,7 +153,8 @@ impl<'ast> Visit<'ast> for Finder {
         if stream::is_stream(&object.bounds) {
             return self.stream(object, StreamKind::Boxed, stream::item(&object.bounds));
         }
-        self.found.push(Unsupported::Dynamic(object.to_token_stream()));
+        let kind = if has_error_bound(&object.bounds) { Unsupported::AnyError } else { Unsupported::Dynamic };
+        self.found.push(kind(object.to_token_stream()));
     }
 
     fn visit_type_ptr(&mut self, pointer: &'ast TypePtr) {
@@ -207,16 +218,22 @@ fn lifetimes(segment: &PathSegment) -> impl Iterator<Item = &Lifetime> {
     })
 }
 
-fn starts_with_self(path: &Path) -> bool {
+pub(super) fn starts_with_self(path: &Path) -> bool {
     path.segments.first().is_some_and(|first| first.ident == "Self")
 }
 
 /// Returns the owned type to use instead of a reference to `ty`, as source code.
 fn owned(ty: &Type) -> String {
+    const OWNERS: [(&str, &str); 4] =
+        [("str", "String"), ("Path", "PathBuf"), ("OsStr", "OsString"), ("CStr", "CString")];
+    let last = stream::last_segment(ty);
+    if let Some((_, owner)) = OWNERS.iter().find(|(name, _)| last.is_some_and(|last| last.ident == name)) {
+        return (*owner).to_owned();
+    }
     match ty {
-        Type::Path(path) if path.path.is_ident("str") => "String".to_owned(),
         Type::TraitObject(_) | Type::ImplTrait(_) => "T".to_owned(),
-        Type::Slice(slice) => format!("Vec<{}>", to_source(&slice.elem)),
+        Type::Reference(reference) => owned(&reference.elem),
+        Type::Slice(slice) => format!("Vec<{}>", owned(&slice.elem)),
         other => to_source(other),
     }
 }

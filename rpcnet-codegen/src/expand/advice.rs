@@ -6,7 +6,9 @@
 
 use proc_macro2::{Ident, Span};
 use syn::visit::{self, Visit};
-use syn::{Path, Type};
+use syn::{GenericArgument, Path, Type};
+
+use crate::stream;
 
 /// Returns the trait whose error message contains special advice for `ty` or a part of it. `None` selects the general
 /// advice.
@@ -31,21 +33,28 @@ const GENERIC_ADVICE: [(&str, &[&str]); 3] = [
     ("ChannelEnd", &["Receiver", "ReceiverStream", "Sender", "UnboundedReceiver", "UnboundedSender"]),
 ];
 
+/// Like [`ADVICE`], but for the ends of names.
+const SUFFIX_ADVICE: [(&str, &str); 2] = [("RemoteObject", "Client"), ("StreamAlias", "Stream")];
+
 struct Finder {
     found: Option<&'static str>,
 }
 
 impl<'ast> Visit<'ast> for Finder {
     fn visit_path(&mut self, path: &'ast Path) {
-        let is_client = path.segments.last().is_some_and(|last| last.ident.to_string().ends_with("Client"));
-        let remote_object = is_client.then_some("RemoteObject");
-        self.found = self.found.or_else(|| advice(path)).or(remote_object);
+        let name = path.segments.last().map(|last| last.ident.to_string()).unwrap_or_default();
+        let by_suffix = SUFFIX_ADVICE.iter().find(|(_, suffix)| name.ends_with(suffix)).map(|(advice, _)| *advice);
+        self.found = self.found.or_else(|| advice(path)).or(by_suffix);
         visit::visit_path(self, path);
     }
 }
 
 fn advice(path: &Path) -> Option<&'static str> {
     let last = path.segments.last()?;
+    let mut arguments = stream::arguments(last).into_iter().flat_map(|arguments| &arguments.args);
+    if arguments.any(|argument| matches!(argument, GenericArgument::Lifetime(name) if name.ident != "static")) {
+        return Some("BorrowingType");
+    }
     let advice = if last.arguments.is_empty() { ADVICE } else { GENERIC_ADVICE };
     let is_named = |names: &[&str]| names.iter().any(|name| last.ident == name);
     advice.iter().find(|(_, names)| is_named(names)).map(|(advice, _)| *advice)

@@ -1,11 +1,13 @@
 //! Generates a method of a client.
 
 use proc_macro2::{Ident, TokenStream};
-use quote::{ToTokens, quote, quote_spanned};
+use quote::{ToTokens, format_ident, quote, quote_spanned};
 use syn::spanned::Spanned;
 
 use super::returned::ReturnType;
-use super::{Context, Reader, allows_for_users};
+use super::sent::{Place, Replaceable};
+use super::{Context, Reader, allows_for_users, lending};
+use crate::borrowed;
 use crate::model::{Argument, Method, Output, Shape};
 use crate::names::{SHADOWED, generated_at, located};
 use crate::returned::Returned;
@@ -31,22 +33,28 @@ pub(super) fn expand(context: &Context<'_>, method: &Method, style: Style) -> To
     let ident = context.namesake(method);
     let parameters = method.arguments.iter().map(|argument| {
         let name = variable(context, argument);
-        let ty = &argument.original.ty;
+        let ty = borrowed::with_lifetime(&argument.original.ty, "'a");
         quote!(#name: #ty)
     });
     // clippy reports this lint in the trait, and would report it here too, despite the spans.
     let many =
         (method.original.sig.inputs.len() > MANY_ARGUMENTS).then(|| quote!(#[allow(clippy::too_many_arguments)]));
-    let mut generics = None;
+    // In a file, clippy counts the aliases around a replaceable error as if the user had written them.
+    let is_wrapped =
+        || Replaceable::response(context, method).or_else(|| Replaceable::start(context, method)).is_some();
+    let complex = (matches!(context.reader, Reader::Reviewer(_)) && is_wrapped())
+        .then(|| quote!(#[allow(clippy::type_complexity)]));
+    let mut generics = Vec::from_iter(method.borrows().then(|| quote!('a)));
     let mut last = None;
     if let Some(requests) = &method.requests {
         let parameter = &names.requests;
         let bound = if style == Style::Async { quote!(Requests) } else { quote!(BlockingRequests) };
         let name = variable(context, &requests.argument);
         let item = &requests.item;
-        generics = Some(quote!(<#parameter: #private::#bound<#item>>));
+        generics.push(quote!(#parameter: #private::#bound<#item>));
         last = Some(quote!(#name: #parameter,));
     }
+    let generics = (!generics.is_empty()).then(|| quote!(<#(#generics),*>));
     let returned = match style {
         Style::Async => future(context, method),
         Style::Blocking => output(context, method, style),
@@ -63,6 +71,7 @@ pub(super) fn expand(context: &Context<'_>, method: &Method, style: Style) -> To
         #(#deprecated)*
         #(#allows)*
         #many
+        #complex
         #visibility fn #ident #generics(
             #receiver,
             #(#parameters,)*
@@ -88,7 +97,10 @@ pub(super) fn variable(context: &Context<'_>, argument: &Argument) -> Ident {
 fn body(context: &Context<'_>, method: &Method, style: Style) -> TokenStream {
     let private = &context.private;
     let return_type = ReturnType::of(context, method);
-    let call = invocation(context, method, style);
+    let call = invocation(context, method, |requests| match style {
+        Style::Async => quote!(#requests),
+        Style::Blocking => quote!(self.inner.requests(#requests)),
+    });
     let (result, conversion) = match (style, &method.output) {
         (Style::Async, Output::Value(_)) => (quote!(self.caller.#call), quote!(value)),
         (Style::Async, Output::Stream(_)) => (quote!(self.caller.#call), quote!(stream)),
@@ -110,19 +122,17 @@ fn body(context: &Context<'_>, method: &Method, style: Style) -> TokenStream {
     }
 }
 
-/// Generates the call of a method of rpcnet's `Caller`.
-fn invocation(context: &Context<'_>, method: &Method, style: Style) -> TokenStream {
+/// Generates the call of a method of rpcnet's `Caller`. `pass` converts the variable with a stream of requests.
+pub(super) fn invocation(context: &Context<'_>, method: &Method, pass: impl Fn(Ident) -> TokenStream) -> TokenStream {
     let ty = context.type_of(method);
-    let call = entry(method.shape());
     let arguments = method.arguments.iter().map(|argument| variable(context, argument));
-    let arguments = quote!((#(#arguments,)*));
-    let requests = method.requests.as_ref().map(|requests| variable(context, &requests.argument));
-    match (requests, advance(context, method)) {
-        (Some(name), _) if style == Style::Async => quote!(#call::<#ty, _, _>(#arguments, #name)),
-        (Some(name), _) => quote!(#call::<#ty, _, _>(#arguments, self.inner.requests(#name))),
-        (None, Some(advance)) => quote!(resumable::<#ty, _>(#arguments, #advance)),
-        (None, None) => quote!(#call::<#ty, _>(#arguments)),
-    }
+    let requests = method.requests.as_ref().map(|requests| pass(variable(context, &requests.argument)));
+    let advance = advance(context, method);
+    let kind = if advance.is_some() { quote!(resumable) } else { entry(method.shape()) };
+    let call = format_ident!("{}{}", kind.to_string(), if method.borrows() { "_with" } else { "" });
+    let inferred = vec![quote!(_); usize::from(requests.is_some()) + usize::from(method.borrows())];
+    let last = requests.or(advance).into_iter();
+    quote!(#call::<#ty, _ #(, #inferred)*>((#(#arguments,)*) #(, #last)*))
 }
 
 /// Generates the function that updates the arguments of a resumable stream for an item. If the argument's type does not
@@ -131,7 +141,7 @@ pub(super) fn advance(context: &Context<'_>, method: &Method) -> Option<TokenStr
     let (index, argument) = method.resumed_argument()?;
     let span = generated_at(argument.original.ty.span());
     let private = located(&context.private, span);
-    let ty = &argument.original.ty;
+    let ty = lending::owned(&private, &argument.original.ty);
     let index = syn::Index { span, ..index.into() };
     Some(match &method.options.cursor {
         None => quote_spanned!(span=> |arguments, _| <#ty as #private::ResumePosition>::advance(&mut arguments.#index)),
@@ -141,21 +151,22 @@ pub(super) fn advance(context: &Context<'_>, method: &Method) -> Option<TokenStr
     })
 }
 
-/// Returns the type of a client method's future. It borrows nothing, so that it can be spawned.
+/// Returns the type of a client method's future. It does not borrow the client, so that it can be spawned.
 fn future(context: &Context<'_>, method: &Method) -> TokenStream {
     let Context { names, private, .. } = context;
     let channel = &names.channel;
     let requests = method.requests.as_ref().map(|_| &names.requests).into_iter();
     let output = output(context, method, Style::Async);
-    let captures = (!takes_self(method)).then(|| quote!(+ use<#channel #(, #requests)*>));
+    let lifetime = method.borrows().then(|| quote!('a,));
+    let captures = (!takes_self(method) || method.borrows()).then(|| quote!(+ use<#lifetime #channel #(, #requests)*>));
     quote!(impl #private::Future<Output = #output> + #private::Send #captures)
 }
 
 /// Returns the type of a call's result. It appears in the documentation, so it consists of public names.
 fn output(context: &Context<'_>, method: &Method, style: Style) -> TokenStream {
     let private = &context.private;
-    let return_type = ReturnType::of(context, method);
-    let responded = method.output.responded();
+    let return_type = ReturnType::at(Place::Documented, context, method);
+    let responded = return_type.output.responded();
     // The result of a call with one response, with a stream, and with the responses of a blocking client.
     let [single, stream, iterator] = match (return_type.returned, return_type.may_be_infallible()) {
         (Returned::Unknown, true) => {

@@ -4,13 +4,14 @@ use proc_macro2::{Ident, TokenStream};
 use quote::quote;
 use syn::ext::IdentExt;
 
-use super::Context;
 use super::call::{self, Style};
+use super::{Context, implementation};
 use crate::names::{CONNECT, Names};
 
 pub(super) fn expand(context: &Context<'_>) -> TokenStream {
     let mut clients = client(context, &context.names.client, Style::Async);
     clients.extend(context.names.blocking.iter().map(|name| client(context, name, Style::Blocking)));
+    clients.extend(implementation::expand(context));
     clients
 }
 

@@ -5,7 +5,7 @@
 //! errors. The names do not exist there, but rustc does not report errors that follow from an import from a module with
 //! errors.
 
-use proc_macro2::TokenStream;
+use proc_macro2::{Ident, TokenStream};
 use quote::{format_ident, quote, quote_spanned};
 use syn::ext::IdentExt;
 
@@ -15,13 +15,26 @@ use crate::names::Names;
 /// Returns code that reports `error` and defines the names of all items of the service.
 pub(crate) fn skeleton(service: &Service, error: &syn::Error) -> TokenStream {
     let Names { service: name, handler, methods, client, blocking, server, .. } = Names::of(service);
+    let names: Vec<_> = [name, handler, methods, client, server].into_iter().chain(blocking).collect();
+    refused(service, error, &names, &None)
+}
+
+/// Returns code that reports `error` and defines `names`, with the attribute `cfg` on both.
+pub(super) fn refused(
+    service: &Service,
+    error: &syn::Error,
+    names: &[Ident],
+    cfg: &Option<TokenStream>,
+) -> TokenStream {
     let visibility = &service.original.vis;
-    let refused = format_ident!("__{}_refused", name.unraw());
+    let refused = format_ident!("__{}_refused", service.original.ident.unraw());
     let errors = error.to_compile_error();
     quote! {
+        #cfg
         #[allow(non_snake_case)]
         mod #refused { #errors }
-        #visibility use #refused::{#name, #handler, #methods, #client, #server, #blocking};
+        #cfg
+        #visibility use #refused::{#(#names,)*};
     }
 }
 

@@ -4,48 +4,73 @@ use proc_macro2::{Span, TokenStream, TokenTree};
 use quote::{ToTokens, quote, quote_spanned};
 use syn::ext::IdentExt;
 use syn::spanned::Spanned;
-use syn::{Attribute, TraitItemFn, Type, parse_quote_spanned};
+use syn::{Attribute, ItemTrait, Signature, TraitItem, TraitItemFn, Type, parse_quote_spanned};
 
-use super::{Context, Reader};
+use super::{Context, Reader, supertraits};
 use crate::model::{Argument, Method, Output};
-use crate::names::{at_attribute, generated_at, located};
+use crate::names::{at_attribute, generated_at, located, mentions};
+use crate::options::is_rpc;
 use crate::stream;
 
 pub(super) fn expand(context: &Context<'_>) -> TokenStream {
-    let Context { service, names, private, hidden, deprecated, .. } = context;
-    let original = &service.original;
-    let attributes = &original.attrs;
-    let visibility = &original.vis;
-    let token = original.trait_token;
-    let name = &original.ident;
+    let Context { service, names, hidden, deprecated, .. } = context;
+    let name = &service.original.ident;
     let handler = &names.handler;
-    let supertraits = &original.supertraits;
-    let plus = (!supertraits.is_empty() && !supertraits.trailing_punct()).then(|| quote!(+));
-    let clause = &original.generics.where_clause;
-    let methods = service.methods.iter().map(|method| match context.reader {
-        Reader::Compiler | Reader::Reviewer(_) => signature(private, method),
-        Reader::Editor => as_written(method),
-    });
+    let definition = if service.async_trait.is_used() { without_options(context) } else { with_send_futures(context) };
+    let marker = supertraits::marker(context);
     let allow = (!deprecated.is_empty()).then(|| quote!(#[allow(deprecated)]));
     let aliased = at_attribute(name);
     let alias_visibility = &context.visibility;
     // `self::` prefers the trait to a glob's item with its name, but does not reach a trait in a function.
     let module = matches!(context.reader, Reader::Reviewer(_)).then(|| quote!(self::));
     let documentation = format!(" An alias of [`{}`], the trait that servers implement.", name.unraw());
-    let hint = hint(attributes);
     let export = context.allow_export();
     quote! {
-        #(#attributes)*
-        #hint
-        #visibility #token #name: #supertraits #plus #private::Send + #private::Sync + 'static #clause {
-            #(#methods)*
-        }
+        #definition
+
+        #marker
 
         #[doc = #documentation]
         #(#hidden)*
         #allow
         #export
         #alias_visibility use #module #aliased as #handler;
+    }
+}
+
+/// Returns the trait as it is written, for `#[async_trait]`. Further bounds would break implementations such as for `&T`.
+fn without_options(context: &Context<'_>) -> TokenStream {
+    let mut definition = context.service.original.clone();
+    for item in &mut definition.items {
+        if let TraitItem::Fn(method) = item {
+            method.attrs.retain(|attribute| !is_rpc(attribute.path()));
+        }
+    }
+    definition.into_token_stream()
+}
+
+fn with_send_futures(context: &Context<'_>) -> TokenStream {
+    let Context { service, private, .. } = context;
+    let ItemTrait { attrs, vis, trait_token, ident, generics, supertraits, items, .. } = &service.original;
+    let plus = (!supertraits.is_empty() && !supertraits.trailing_punct()).then(|| quote!(+));
+    let owns_data = (!service.is_implemented()).then(|| quote!(+ 'static));
+    let clause = &generics.where_clause;
+    let associated = items.iter().filter(|item| matches!(item, TraitItem::Const(_) | TraitItem::Type(_)));
+    let bodies: TokenStream = service.methods.iter().map(|method| method.original.default.to_token_stream()).collect();
+    let methods = service.methods.iter().chain(&service.local).map(|method| {
+        // The future of a skipped method must be `Send` only if a default body awaits it.
+        let is_served = !method.options.skip || mentions(&bodies, method.ident());
+        let needs_send = context.reader != Reader::Editor && method.original.sig.asyncness.is_some() && is_served;
+        if needs_send { signature(private, method) } else { as_written(method) }
+    });
+    let hint = hint(attrs);
+    quote! {
+        #(#attrs)*
+        #hint
+        #vis #trait_token #ident #generics: #supertraits #plus #private::Send + #private::Sync #owns_data #clause {
+            #(#associated)*
+            #(#methods)*
+        }
     }
 }
 
@@ -66,9 +91,8 @@ fn hint(attributes: &[Attribute]) -> Option<TokenStream> {
 fn signature(private: &TokenStream, method: &Method) -> TokenStream {
     let attributes = &method.attributes.kept;
     let signature = &method.original.sig;
-    let token = signature.fn_token;
-    let ident = &signature.ident;
-    let inputs = &signature.inputs;
+    let Signature { unsafety, fn_token, ident, generics, inputs, .. } = signature;
+    let clause = &generics.where_clause;
     let end = default_body(private, method).unwrap_or_else(|| method.original.semi_token.to_token_stream());
     // If a handler's future is not `Send`, rustc's error points to this method.
     let span = generated_at(signature.asyncness.span());
@@ -82,7 +106,7 @@ fn signature(private: &TokenStream, method: &Method) -> TokenStream {
     let future = quote_spanned!(span=> #opaque #private::Send + #private::Future<Output = #output #close);
     quote! {
         #(#attributes)*
-        #token #ident(#inputs) -> #future #end
+        #unsafety #fn_token #ident #generics(#inputs) -> #future #clause #end
     }
 }
 
@@ -92,7 +116,8 @@ fn default_body(private: &TokenStream, method: &Method) -> Option<TokenStream> {
     let statements = &block.stmts;
     // The names of arguments are part of the contract, so an unused one cannot get an underscore. Naming them also
     // moves them into the future, as in an `async fn`.
-    let arguments = method.arguments.iter().chain(method.requests.iter().map(|requests| &requests.argument));
+    let inputs = method.original.sig.inputs.to_token_stream();
+    let arguments = method.inputs().filter(|argument| mentions(&inputs, &argument.name.unraw()));
     let span = generated_at(block.span());
     let captures = arguments.map(|Argument { name, .. }| {
         if name.unraw().to_string().starts_with('_') {
@@ -102,14 +127,14 @@ fn default_body(private: &TokenStream, method: &Method) -> Option<TokenStream> {
         }
     });
     // An async block has no return type, which `return` and the last expression need for coercions.
-    let return_type = match &method.output {
-        Output::Value(output) => Some(quote! {
+    let output = method.output.whole();
+    let return_type = (!stream::has_opaque_part(output)).then(|| {
+        quote! {
             if let #private::Option::Some(output) = #private::Option::<#output>::None {
                 return output;
             }
-        }),
-        Output::Stream(_) => None,
-    };
+        }
+    });
     Some(quote_spanned! {span=>
         {
             async move {

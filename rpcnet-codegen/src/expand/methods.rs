@@ -5,7 +5,7 @@ use quote::{format_ident, quote};
 use syn::ext::IdentExt;
 
 use super::returned::ReturnType;
-use super::{Context, Reader, description, signature};
+use super::{Context, Reader, description, sent, signature};
 use crate::duration::Duration;
 use crate::model::{Method, Shape};
 
@@ -17,6 +17,8 @@ pub(super) fn expand(context: &Context<'_>) -> TokenStream {
     let wire_name = service.wire_name();
     let constants = service.methods.iter().map(|method| constant(context, &wire_name, method));
     let classifications = classifications(context);
+    let probes: TokenStream = service.methods.iter().map(|method| sent::probes(context, method)).collect();
+    let probes = (!probes.is_empty()).then(|| quote!(#private::probes! { #probes }));
     let signatures = context.compiled_methods().iter().map(|method| signature::expand(context, method));
     let lock = description::lock(context);
     // The generated type derives no traits: if its name is already taken, rustc would report an error for each derived
@@ -32,6 +34,8 @@ pub(super) fn expand(context: &Context<'_>) -> TokenStream {
         impl #table {
             #(#constants)*
         }
+
+        #probes
 
         #classifications
 

@@ -13,10 +13,17 @@ pub(crate) mod deprecated;
 mod description;
 pub(crate) mod fallback;
 mod handler;
+mod implementation;
+mod lending;
 mod methods;
+mod obstacle;
 mod returned;
+mod sent;
 mod server;
 mod signature;
+mod supertraits;
+
+use std::mem;
 
 use proc_macro2::{Ident, Span, TokenStream};
 use quote::{ToTokens, quote};
@@ -40,18 +47,13 @@ pub(crate) enum Reader {
 /// Generates all items of `service`, which must be valid.
 pub(crate) fn service(service: &Service, reader: Reader) -> Expansion {
     let context = Context::of(service, reader);
-    Expansion {
-        handler: handler::expand(&context),
-        methods: methods::expand(&context),
-        client: client::expand(&context),
-        server: server::expand(&context),
+    let mut handler = handler::expand(&context);
+    let mut methods = methods::expand(&context);
+    if service.is_implemented() {
+        // A program may have only the files of the client.
+        methods = TokenStream::from_iter([mem::take(&mut handler), methods]);
     }
-}
-
-/// Returns the path of rpcnet's module for generated code.
-pub(crate) fn private_path(service: &Service) -> TokenStream {
-    let runtime = service.options.runtime.as_ref().map_or_else(|| quote!(::rpcnet), ToTokens::to_token_stream);
-    quote!(#runtime::__private)
+    Expansion { handler, methods, client: client::expand(&context), server: server::expand(&context) }
 }
 
 /// The service, and the names, paths and attributes that several generated items use.
@@ -83,7 +85,7 @@ impl<'a> Context<'a> {
             service,
             names: if reader == Reader::Editor { names.at_attribute() } else { names },
             private: match &reader {
-                Reader::Compiler | Reader::Editor => private_path(service),
+                Reader::Compiler | Reader::Editor => service.options.private_path(),
                 Reader::Reviewer(import) => import.to_token_stream(),
             },
             reader,

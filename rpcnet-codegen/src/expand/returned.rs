@@ -2,22 +2,24 @@
 
 use proc_macro2::{Ident, Span, TokenStream};
 use quote::{ToTokens, quote, quote_spanned};
+use syn::Type;
 use syn::ext::IdentExt;
 use syn::spanned::Spanned;
-use syn::{Type, parse_quote};
 
 use super::Context;
+use super::sent::{self, Place};
 use crate::model::{Method, Output};
 use crate::names::located;
 use crate::returned::Returned;
-use crate::stream::{first_argument_mut, result_types};
+use crate::stream::{result_types, without_value};
 
 /// The return type of a method.
 pub(super) struct ReturnType<'a> {
     private: &'a TokenStream,
     /// The module with the aliases of rpcnet's `returned_aliases!`.
     module: &'a Ident,
-    output: &'a Output,
+    /// The output with the error that is sent.
+    pub(super) output: Output,
     /// The names for a response that is [`Returned::Unknown`].
     response: Classified,
     /// The names for the type around a stream.
@@ -43,13 +45,17 @@ impl Classified {
 }
 
 impl<'a> ReturnType<'a> {
-    pub(super) fn of(context: &'a Context<'_>, method: &'a Method) -> Self {
+    pub(super) fn of(context: &'a Context<'_>, method: &Method) -> Self {
+        Self::at(Place::Internal, context, method)
+    }
+
+    pub(super) fn at(place: Place, context: &'a Context<'_>, method: &Method) -> Self {
         let span = context.span_for(method.output.responded().span());
         let name = format!("{}__{}", context.names.service.unraw(), method.ident().unraw());
         Self {
             private: &context.private,
             module: &context.names.types,
-            output: &method.output,
+            output: sent::output(context, method, place),
             response: Classified::new(&name, span),
             start: Classified::new(&format!("start_of_{name}"), span),
             returned: method.output.returned(),
@@ -123,7 +129,7 @@ impl<'a> ReturnType<'a> {
     /// Puts the stream that the future of a handler returns into a `Result`, unless it is in one.
     pub(super) fn convert_handler(&self, handler: TokenStream) -> TokenStream {
         let private = self.private;
-        match (self.output, self.output.around_stream()) {
+        match (&self.output, self.output.around_stream()) {
             (Output::Stream(_), None) => quote!(#private::FutureExt::map(#handler, #private::Result::Ok)),
             (Output::Stream(_), Some(_)) | (Output::Value(_), _) => handler,
         }
@@ -131,12 +137,7 @@ impl<'a> ReturnType<'a> {
 
     /// Returns the type around a stream, unless it is written as `Result<T, E>`.
     pub(super) fn alias_around_stream(&self) -> Option<Type> {
-        let mut around = self.output.around_stream().filter(|around| result_types(around).is_none())?.clone();
-        // An `impl Trait` cannot stand in a path.
-        if let Some(stream) = first_argument_mut(&mut around) {
-            *stream = parse_quote!(());
-        }
-        Some(around)
+        self.output.around_stream().filter(|around| result_types(around).is_none()).map(without_value)
     }
 
     /// Returns the error of the `Result` around a stream, if there is one.
@@ -151,7 +152,7 @@ impl<'a> ReturnType<'a> {
 }
 
 /// Returns the value and error types of a `Result`.
-fn parts_of_result(private: &TokenStream, output: &Type) -> [TokenStream; 2] {
+pub(super) fn parts_of_result(private: &TokenStream, output: &Type) -> [TokenStream; 2] {
     match result_types(output) {
         Some((value, error)) => [value.to_token_stream(), error.to_token_stream()],
         None => parts_of_alias(private, output, output.span()),

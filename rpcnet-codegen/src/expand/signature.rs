@@ -10,10 +10,9 @@ use quote::{ToTokens, quote, quote_spanned};
 use syn::spanned::Spanned;
 
 use super::returned::ReturnType;
-use super::{Context, advice};
+use super::{Context, advice, lending};
 use crate::model::Method;
 use crate::names::{generated, generated_at, located};
-use crate::returned::Returned;
 use crate::stream::result_types;
 
 pub(super) fn expand(context: &Context<'_>, method: &Method) -> TokenStream {
@@ -24,7 +23,7 @@ pub(super) fn expand(context: &Context<'_>, method: &Method) -> TokenStream {
     let ident = generated(method.ident());
     let return_type = ReturnType::of(context, method);
     let output = return_type.declared();
-    let arguments = method.arguments.iter().map(|argument| &argument.original.ty);
+    let arguments = method.arguments.iter().map(|argument| lending::owned(private, &argument.original.ty));
     let requests = method.requests.iter().map(|requests| &requests.argument.original.ty);
     let fits = fits(private, method, &return_type);
     quote! {
@@ -50,13 +49,10 @@ fn fits(private: &TokenStream, method: &Method, return_type: &ReturnType<'_>) ->
     let wire = |ty| advice::of(ty).map_or_else(|| quote!(Wire), |advice| quote!(advice::#advice));
     let responded = method.output.responded();
     let [value, error] = return_type.parts();
-    let value_wire = match return_type.returned {
-        Returned::Result => result_types(responded).map_or_else(|| quote!(Wire), |(value, _)| wire(value)),
-        Returned::Plain | Returned::Unknown => wire(responded),
-    };
+    let value_wire = wire(result_types(responded).map_or(responded, |(value, _)| value));
     let arguments = method.arguments.iter().map(|argument| &*argument.original.ty);
     let sent = arguments.chain(method.requests.iter().map(|requests| &requests.item));
-    let mut checks: Vec<_> = sent.map(|ty| check(ty, wire(ty))).collect();
+    let mut checks: Vec<_> = sent.map(|ty| check(&lending::owned(private, ty), wire(ty))).collect();
     checks.extend([check(&value, value_wire), check(&error, quote!(advice::ApplicationError))]);
     checks.extend(method.requests.iter().map(|requests| check(&requests.argument.original.ty, quote!(OwnStream))));
     checks.extend(return_type.alias_around_stream().map(|alias| check(&alias, quote!(AroundStream))));

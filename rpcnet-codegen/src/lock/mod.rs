@@ -15,6 +15,7 @@ use self::types::{Comparison, is_required};
 use crate::errors::Errors;
 use crate::model::{Method, Output, Service};
 use crate::returned::Returned;
+use crate::sent_error::SentError;
 use crate::stream;
 
 /// Compares `service` with its version in `lock`, the content of a lock file, and reports breaking changes.
@@ -79,6 +80,7 @@ fn method(method: &Method, locked: &Value, definitions: &Value, errors: &mut Err
     }
     if let Some((response, error)) = stream::result_types(method.output.responded()) {
         received(locked.get("response"), response, definitions, errors);
+        let error = if let SentError::Named(named) = &method.sent_error { named } else { error };
         received(locked.get("error"), error, definitions, errors);
     } else if method.output.returned() == Returned::Plain {
         received(locked.get("response"), method.output.responded(), definitions, errors);

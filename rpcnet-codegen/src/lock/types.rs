@@ -108,6 +108,8 @@ fn written(ty: &Type) -> Structure<'_, Type> {
     match ty {
         Type::Group(group) => written(&group.elem),
         Type::Paren(paren) => written(&paren.elem),
+        Type::Reference(reference) => written(&reference.elem),
+        Type::Slice(slice) => Structure::List(&slice.elem),
         Type::Tuple(tuple) if tuple.elems.is_empty() => Structure::Primitive("unit"),
         Type::Tuple(_) | Type::Array(_) => Structure::Other,
         Type::Path(path) if path.qself.is_none() => named(&path.path).unwrap_or(Structure::Unknown),
@@ -135,7 +137,7 @@ fn primitive(name: &str) -> Option<&'static str> {
     const SAME: [&str; 14] =
         ["bool", "char", "i8", "i16", "i32", "i64", "i128", "u8", "u16", "u32", "u64", "u128", "f32", "f64"];
     match name {
-        "String" => Some("string"),
+        "String" | "str" => Some("string"),
         // serde encodes these types as 64-bit integers.
         "usize" => Some("u64"),
         "isize" => Some("i64"),

@@ -77,11 +77,15 @@ impl ChatMethods {
         )
         .bidirectional();
 }
+::rpcnet::__private::probes! {
+    const __is_start_replaced_Chat__join : bool = IS_OPAQUE:: < ChatResult < () > >;
+    const __is_replaced_Chat__join : bool = IS_OPAQUE:: < ChatResult < Line > >;
+}
 ::rpcnet::__private::classify! {
-    type __start_of_Chat__join = Classify < ChatResult < () >,
-    __is_result_start_of_Chat__join >; type __Chat__join = Classify < ChatResult < Line
-    >, __is_result_Chat__join, __Chat::__StartErrorOf < ChatResult < () >,
-    __is_result_start_of_Chat__join > >;
+    type __Chat__join = Classify < ::rpcnet::__private::Sent < ChatResult < Line >,
+    __is_replaced_Chat__join >, __is_result_Chat__join, < ::rpcnet::__private::Sent <
+    ChatResult < () >, __is_start_replaced_Chat__join > as
+    ::rpcnet::__private::MethodResult > ::Error >;
 }
 impl ::rpcnet::__private::Signature for __Chat::rooms {
     const DESCRIPTOR: &'static ::rpcnet::__private::Method = &ChatMethods::rooms;
@@ -127,7 +131,6 @@ impl ::rpcnet::__private::Signature for __Chat::join {
                 && <<<__Chat__join as ::rpcnet::__private::Declared>::Result as ::rpcnet::__private::MethodResult>::Ok as ::rpcnet::__private::Wire>::FITS
                 && <<<__Chat__join as ::rpcnet::__private::Declared>::Result as ::rpcnet::__private::MethodResult>::Error as ::rpcnet::__private::advice::ApplicationError>::FITS
                 && <rpcnet::Streaming<Line> as ::rpcnet::__private::OwnStream>::FITS
-                && <ChatResult<()> as ::rpcnet::__private::AroundStream>::FITS
         },
     >;
 }
@@ -183,8 +186,11 @@ impl<C: ::rpcnet::__private::Channel> __ChatClient::ChatClient<C> {
     ) -> impl ::rpcnet::__private::Future<
         Output = ::rpcnet::__private::StreamingCallResult<
             __Chat::__ItemOf<
-                ChatResult<Line>,
-                __Chat::__StartErrorOf<ChatResult<()>, __is_result_start_of_Chat__join>,
+                __Chat::__Sent<ChatResult<Line>, __is_replaced_Chat__join>,
+                <__Chat::__Sent<
+                    ChatResult<()>,
+                    __is_start_replaced_Chat__join,
+                > as ::rpcnet::__private::MethodResult>::Error,
                 __is_result_Chat__join,
             >,
         >,
@@ -213,7 +219,17 @@ impl<'a, H: Chat> __ChatServer::__Call<'a, H> {
         call.client_streaming::<__Chat::import, _, _, _>(handle)
     }
     fn join(Self(handler, call): Self) -> impl ::rpcnet::__private::Serving + 'a {
-        let handle = move |(), lines| <H as Chat>::join(handler, lines);
+        let handle = move |(), lines| ::rpcnet::__private::replace_items(
+            ::rpcnet::__private::replace(
+                <H as Chat>::join(handler, lines),
+                <::rpcnet::__private::Detected<
+                    __is_start_replaced_Chat__join,
+                > as ::rpcnet::__private::Replace<_, _>>::replace,
+            ),
+            <::rpcnet::__private::Detected<
+                __is_replaced_Chat__join,
+            > as ::rpcnet::__private::Replace<_, _>>::replace,
+        );
         call.bidirectional::<__Chat::join, _, _, _, _>(handle)
     }
 }

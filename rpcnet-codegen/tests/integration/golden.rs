@@ -76,3 +76,8 @@ fn streaming_methods() {
 fn plain() {
     check("plain");
 }
+
+#[test]
+fn existing_trait() {
+    check("existing");
+}

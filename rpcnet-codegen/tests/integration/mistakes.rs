@@ -24,7 +24,7 @@ fn reports_all_errors_of_a_trait_without_duplicates() {
         "trait T<X> {
             const A: u8;
             #[rpc(timeout = \"5x\", retry)]
-            fn f(self, a: &str, a: u8);
+            fn f(self, a: &'static str, a: u8);
             async fn new(&self) -> Box<dyn Error> { body }
             async fn new(&self, _: fn()) -> Result<Self, &'static str>;
         }",
@@ -53,7 +53,7 @@ fn reports_all_errors_of_a_trait_without_duplicates() {
 fn one_mistake_leads_to_one_error() {
     check("trait T { async fn f(&self, a: &dyn Error) -> Result<(), E>; }", &["trait objects"]);
     check("trait T { async fn f(&self) -> &dyn Error; }", &["trait objects"]);
-    check("trait T { async fn f(&self) -> Pin<Box<dyn Stream<Item = R> + Send>>; }", &["a boxed stream is not needed"]);
+    check("trait T { async fn f(&self) -> Pin<Box<dyn Stream<Item = R>>>; }", &["may not be pinned and `Send`"]);
     check(
         "trait T { async fn f(&self, a: Streaming<R>, b: Streaming<R>, c: u8) -> R; }",
         &["last argument", "only one stream"],
@@ -67,6 +67,13 @@ fn one_mistake_leads_to_one_error() {
         "trait T { #[rpc(rename = \"f f\")] async fn f(&self) -> R; #[rpc(rename)] async fn g(&self) -> R; }",
         &["invalid name", "needs a string"],
     );
+}
+
+#[test]
+fn synchronous_method_that_returns_a_boxed_future_or_stream_is_not_silently_local() {
+    check("#[async_trait] trait T { fn f(&self) -> BoxFuture<'static, R> { body } }", &["must be async"]);
+    check("#[async_trait] trait T { fn f(&self) -> BoxFuture<'_, R>; }", &["must be async"]);
+    check("#[async_trait] trait T { fn f(&self) -> BoxStream<'_, R>; }", &["must be async"]);
 }
 
 #[test]
@@ -170,6 +177,8 @@ fn changes_that_break_clients_of_the_locked_version_are_errors() {
     greet("name: String, note: Option<u8>", &[]);
     greet("note: Option<u8>, name: Name, added: Option<Vec<u8>>", &[]);
     greet("name: String", &[]);
+    greet("name: &str, note: Option<&u8>", &[]);
+    greet("name: &[u8], note: &Option<u8>", &["clients send values of type `String`"]);
     greet("name: String, note: Option<u8>, count: u8", &["do not send `count`", "write `count: Option<u8>`"][..1]);
     greet("name: String, remark: Option<u8>", &["clients still send `note`, and its value would be lost"]);
     greet("name: u64, note: Option<u8>", &["clients send values of type `String`"]);

@@ -45,6 +45,7 @@ mod depth;
 mod descriptions;
 mod dial_attempts;
 mod documented_calls;
+mod existing_traits;
 mod failures;
 mod fair_shares;
 #[cfg(feature = "json")]

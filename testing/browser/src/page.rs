@@ -3,20 +3,50 @@
 use std::{net::SocketAddr, time::Duration};
 
 use bytes::Bytes;
+use futures::{TryStreamExt, stream::BoxStream};
 use rpcnet::{Client, ErrorKind, Executed, RpcError};
 
 use crate::{
     Outcome,
     case::{Case, cases, ensure, equal},
     cases::{client_config, connect},
+    service::Failure,
 };
 
-pub(crate) const CASES: &[Case<SocketAddr>] = cases![other_carriers, path_of_page, longest_timeout, large_upload];
+pub(crate) const CASES: &[Case<SocketAddr>] =
+    cases![other_carriers, path_of_page, longest_timeout, large_upload, existing_trait];
 
 /// A service with a blocking client must compile, although a page gets only the other one.
 #[rpcnet::service(blocking)]
 pub trait Both {
     async fn echo(&self, text: String) -> String;
+}
+
+impl From<RpcError> for Failure {
+    fn from(error: RpcError) -> Self {
+        Self::unexpected(error)
+    }
+}
+
+/// Has a part of the methods of `Conformance`.
+#[rpcnet::service(name = "Conformance")]
+#[cfg_attr(not(target_family = "wasm"), async_trait::async_trait)]
+#[cfg_attr(target_family = "wasm", async_trait::async_trait(?Send))]
+trait Existing {
+    async fn upload(&self, data: &[u8]) -> Result<u64, Failure>;
+    async fn count(&self, to: &u32) -> BoxStream<'static, Result<u32, Failure>>;
+}
+
+async fn existing_trait(server: SocketAddr) -> Outcome {
+    let client = ExistingClient::connect(crate::carrier::target(server)?, client_config().build()?).await?;
+    let (sender, outcome) = tokio::sync::oneshot::channel();
+    let call = async |remote: &dyn Existing| {
+        equal(remote.upload(&[0, 1, 2]).await, Ok(3))?;
+        equal(remote.count(&2).await.try_collect::<Vec<_>>().await, Ok(vec![1, 2]))
+    };
+    // The future of a case is `Send`, but the trait's futures are not.
+    wasm_bindgen_futures::spawn_local(async move { drop(sender.send(call(&client).await)) });
+    outcome.await?
 }
 
 async fn refusal(target: &str) -> Outcome<RpcError> {

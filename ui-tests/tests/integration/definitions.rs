@@ -59,7 +59,10 @@ fn generated_files_compile_without_warnings() -> Result<(), Box<dyn Error>> {
         );
     }
     modules += "pub use exports::health::{Address, BTreeMap, NonZeroU16, Set, State};
-        const _: exports::health::Duration = std::time::Duration::ZERO;";
+        const _: exports::health::Duration = std::time::Duration::ZERO;
+        use existing_traits::{eraser::{Eraser, EraserClient}, writer::{Failure, Writer, WriterClient}};
+        pub fn writer(client: WriterClient) -> Box<dyn Writer<Error = Failure>> { Box::new(rpcnet::Remote(client)) }
+        pub fn eraser(client: EraserClient) -> impl Eraser<Failure> { client }";
     let root = output.join("lib.rs");
     fs::write(&root, modules)?;
     for edition in ["2021", "2024"] {

@@ -17,12 +17,28 @@ mod bad_caller;
 mod bad_crate_path;
 #[path = "../../fixed/bad_duration.rs"]
 mod bad_duration;
+#[path = "../../fixed/bad_implement.rs"]
+mod bad_implement;
 #[path = "../../fixed/bad_item_name.rs"]
 mod bad_item_name;
 #[path = "../../fixed/bad_wire_name.rs"]
 mod bad_wire_name;
 #[path = "../../fixed/boxed_stream.rs"]
 mod boxed_stream;
+#[path = "../../fixed/client_blanket_impl.rs"]
+mod client_blanket_impl;
+#[path = "../../fixed/client_error.rs"]
+mod client_error;
+#[path = "../../fixed/client_local_method.rs"]
+mod client_local_method;
+#[path = "../../fixed/client_named_return.rs"]
+mod client_named_return;
+#[path = "../../fixed/client_plain_return.rs"]
+mod client_plain_return;
+#[path = "../../fixed/client_supertrait.rs"]
+mod client_supertrait;
+#[path = "../../fixed/client_without_option.rs"]
+mod client_without_option;
 #[path = "../../fixed/conditional_option.rs"]
 mod conditional_option;
 #[path = "../../fixed/cursor_without_resume.rs"]
@@ -35,6 +51,8 @@ mod duplicate_method;
 mod duplicate_option;
 #[path = "../../fixed/duplicate_wire_name.rs"]
 mod duplicate_wire_name;
+#[path = "../../fixed/dynamic_error.rs"]
+mod dynamic_error;
 #[path = "../../fixed/dynamic_type.rs"]
 mod dynamic_type;
 #[path = "../../fixed/empty_trait.rs"]
@@ -75,6 +93,8 @@ mod locked_version;
 mod malformed_options;
 #[path = "../../fixed/missing_receiver.rs"]
 mod missing_receiver;
+#[path = "../../fixed/mutable_argument.rs"]
+mod mutable_argument;
 #[path = "../../fixed/nested_request_stream.rs"]
 mod nested_request_stream;
 #[path = "../../fixed/nested_response_stream.rs"]
@@ -87,6 +107,10 @@ mod not_a_trait_impl;
 mod not_a_trait_struct;
 #[path = "../../fixed/not_async.rs"]
 mod not_async;
+#[path = "../../fixed/not_send.rs"]
+mod not_send;
+#[path = "../../fixed/open_error.rs"]
+mod open_error;
 #[path = "../../fixed/option_outside_rpc.rs"]
 mod option_outside_rpc;
 #[path = "../../fixed/option_value.rs"]
@@ -113,6 +137,10 @@ mod returned_streaming;
 mod rpc_on_trait;
 #[path = "../../fixed/self_type.rs"]
 mod self_type;
+#[path = "../../fixed/skipped_with_option.rs"]
+mod skipped_with_option;
+#[path = "../../fixed/stream_borrows_argument.rs"]
+mod stream_borrows_argument;
 #[path = "../../fixed/stream_error_differs.rs"]
 mod stream_error_differs;
 #[path = "../../fixed/stream_without_item.rs"]
@@ -127,6 +155,14 @@ mod two_request_streams;
 mod type_all_at_once;
 #[path = "../../fixed/type_argument_not_serde.rs"]
 mod type_argument_not_serde;
+#[path = "../../fixed/type_beside_reference.rs"]
+mod type_beside_reference;
+#[path = "../../fixed/type_borrowed_not_serde.rs"]
+mod type_borrowed_not_serde;
+#[path = "../../fixed/type_error_not_converted.rs"]
+mod type_error_not_converted;
+#[path = "../../fixed/type_error_not_serde.rs"]
+mod type_error_not_serde;
 #[path = "../../fixed/type_item_name_taken.rs"]
 mod type_item_name_taken;
 #[path = "../../fixed/type_of_another_framework.rs"]
@@ -147,6 +183,8 @@ mod type_resume_cursor_field;
 mod type_resume_position;
 #[path = "../../fixed/type_static_reference.rs"]
 mod type_static_reference;
+#[path = "../../fixed/type_stream_alias.rs"]
+mod type_stream_alias;
 #[path = "../../fixed/type_stream_error_differs.rs"]
 mod type_stream_error_differs;
 #[path = "../../fixed/type_stream_in_a_struct.rs"]
@@ -159,6 +197,8 @@ mod type_stream_not_imported;
 mod type_streaming_of_another_crate;
 #[path = "../../fixed/type_unknown.rs"]
 mod type_unknown;
+#[path = "../../fixed/type_with_lifetime.rs"]
+mod type_with_lifetime;
 #[path = "../../fixed/unknown_option.rs"]
 mod unknown_option;
 #[path = "../../fixed/unsafe_trait.rs"]

@@ -27,7 +27,7 @@ This page is generated from the programs in `ui-tests/fail` and `ui-tests/fixed`
 ";
 
 /// The chapters: the prefix of their cases, the title, and the introduction.
-const CHAPTERS: [(&str, &str, &str); 3] = [
+const CHAPTERS: [(&str, &str, &str); 4] = [
     ("", "Invalid traits", "The macro reports these errors."),
     (
         "type_",
@@ -37,6 +37,11 @@ const CHAPTERS: [(&str, &str, &str); 3] = [
          `Serialize` and `Deserialize` have them.",
     ),
     ("handler_", "Invalid handlers", "The trait is valid, but rustc reports an error in its implementation."),
+    (
+        "client_",
+        "Clients in place of implementations",
+        "The service is valid, but its client cannot implement the trait.",
+    ),
 ];
 
 fn page() -> io::Result<String> {

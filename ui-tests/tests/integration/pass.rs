@@ -11,6 +11,8 @@ pub mod cfg_methods;
 pub mod declarative_macro;
 #[path = "../../pass/deprecated.rs"]
 pub mod deprecated;
+#[path = "../../pass/existing_traits.rs"]
+pub mod existing_traits;
 #[path = "../../pass/generated_names.rs"]
 pub mod generated_names;
 #[path = "../../pass/in_function.rs"]

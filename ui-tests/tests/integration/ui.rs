@@ -43,7 +43,13 @@ fn check_invalid_services() -> io::Result<()> {
     fs::create_dir_all(&root)?;
     fs::copy("schema.lock", root.join("schema.lock"))?;
     // rustc looks there for the files of rpcnet that the errors quote, too.
-    for (folder, file) in [("rpcnet/src/call", "outcome.rs"), ("rpcnet/src/service", "mod.rs")] {
+    for (folder, file) in [
+        ("rpcnet/src/call", "outcome.rs"),
+        ("rpcnet/src/call", "sent_error.rs"),
+        ("rpcnet/src/channel", "as_declared.rs"),
+        ("rpcnet/src/codec", "borrowed.rs"),
+        ("rpcnet/src/service", "mod.rs"),
+    ] {
         fs::create_dir_all(root.join(folder))?;
         fs::copy(Path::new("..").join(folder).join(file), root.join(folder).join(file))?;
     }

@@ -17,11 +17,15 @@ rpc::connect! {
 
 impl<C: rpc::Channel> __ShopClient::ShopClient<C> {
     /// Returns the amount in stock.
+    #[allow(clippy::type_complexity)]
     pub fn count(
         &self,
         name: String,
     ) -> impl rpc::Future<
-        Output = __Shop::__Value<ShopResult<u32>, __is_result_Shop__count>,
+        Output = __Shop::__Value<
+            __Shop::__Sent<ShopResult<u32>, __is_replaced_Shop__count>,
+            __is_result_Shop__count,
+        >,
     > + rpc::Send + use<C> {
         let call = self.caller.unary::<__Shop::count, _>((name,));
         rpc::received::value::<__Shop__count, _>(call)
@@ -57,14 +61,18 @@ impl<C: rpc::Channel> __ShopClient::ShopClient<C> {
         self.caller.client_streaming::<__Shop::deliver, _, _>((from,), items)
     }
     /// Returns the amount in stock for each name.
+    #[allow(clippy::type_complexity)]
     pub fn ask<S: rpc::Requests<String>>(
         &self,
         names: S,
     ) -> impl rpc::Future<
         Output = rpc::StreamingCallResult<
             __Shop::__ItemOf<
-                ShopResult<Item>,
-                __Shop::__StartErrorOf<ShopResult<()>, __is_result_start_of_Shop__ask>,
+                __Shop::__Sent<ShopResult<Item>, __is_replaced_Shop__ask>,
+                <__Shop::__Sent<
+                    ShopResult<()>,
+                    __is_start_replaced_Shop__ask,
+                > as rpc::MethodResult>::Error,
                 __is_result_Shop__ask,
             >,
         >,
@@ -74,10 +82,14 @@ impl<C: rpc::Channel> __ShopClient::ShopClient<C> {
     /// Returns whether the shop is open.
     #[deprecated = "always open"]
     #[allow(deprecated)]
+    #[allow(clippy::type_complexity)]
     pub fn open(
         &self,
     ) -> impl rpc::Future<
-        Output = __Shop::__Value<ShopResult<bool>, __is_result_Shop__open>,
+        Output = __Shop::__Value<
+            __Shop::__Sent<ShopResult<bool>, __is_replaced_Shop__open>,
+            __is_result_Shop__open,
+        >,
     > + rpc::Send + use<C> {
         let call = self.caller.unary::<__Shop::open, _>(());
         rpc::received::value::<__Shop__open, _>(call)

@@ -60,16 +60,32 @@ impl ShopMethods {
     pub const open: rpc::Method = rpc::Method::new("corner.Shop.open", &[]);
 }
 
+rpc::probes! {
+    const __is_replaced_Shop__count: bool = IS_OPAQUE::<ShopResult<u32>>;
+    const __is_start_replaced_Shop__ask: bool = IS_OPAQUE::<ShopResult<()>>;
+    const __is_replaced_Shop__ask: bool = IS_OPAQUE::<ShopResult<Item>>;
+    #[allow(deprecated)]
+    const __is_replaced_Shop__open: bool = IS_OPAQUE::<ShopResult<bool>>;
+}
+
 rpc::classify! {
-    type __Shop__count = Classify<ShopResult<u32>, __is_result_Shop__count>;
-    type __start_of_Shop__ask = Classify<ShopResult<()>, __is_result_start_of_Shop__ask>;
+    type __Shop__count = Classify<
+        rpc::Sent<ShopResult<u32>, __is_replaced_Shop__count>,
+        __is_result_Shop__count,
+    >;
     type __Shop__ask = Classify<
-        ShopResult<Item>,
+        rpc::Sent<ShopResult<Item>, __is_replaced_Shop__ask>,
         __is_result_Shop__ask,
-        __Shop::__StartErrorOf<ShopResult<()>, __is_result_start_of_Shop__ask>,
+        <rpc::Sent<
+            ShopResult<()>,
+            __is_start_replaced_Shop__ask,
+        > as rpc::MethodResult>::Error,
     >;
     #[allow(deprecated)]
-    type __Shop__open = Classify<ShopResult<bool>, __is_result_Shop__open>;
+    type __Shop__open = Classify<
+        rpc::Sent<ShopResult<bool>, __is_replaced_Shop__open>,
+        __is_result_Shop__open,
+    >;
 }
 
 impl rpc::Signature for __Shop::count {
@@ -128,7 +144,6 @@ impl rpc::Signature for __Shop::ask {
                 && <<<__Shop__ask as rpc::Declared>::Result as rpc::MethodResult>::Ok as rpc::Wire>::FITS
                 && <<<__Shop__ask as rpc::Declared>::Result as rpc::MethodResult>::Error as rpc::advice::ApplicationError>::FITS
                 && <Streaming<String> as rpc::OwnStream>::FITS
-                && <ShopResult<()> as rpc::AroundStream>::FITS
         },
     >;
 }

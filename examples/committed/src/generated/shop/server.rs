@@ -66,7 +66,10 @@ rpc::server! {
 
 impl<'a, H: Shop> __ShopServer::__Call<'a, H> {
     fn count(Self(handler, call): Self) -> impl rpc::Serving + 'a {
-        let handle = move |(name,)| <H as Shop>::count(handler, name);
+        let handle = move |(name,)| rpc::replace(
+            <H as Shop>::count(handler, name),
+            <rpc::Detected<__is_replaced_Shop__count> as rpc::Replace<_, _>>::replace,
+        );
         call.unary::<__Shop::count, _, _, _>(handle)
     }
     fn buy(Self(handler, call): Self) -> impl rpc::Serving + 'a {
@@ -82,12 +85,23 @@ impl<'a, H: Shop> __ShopServer::__Call<'a, H> {
         call.client_streaming::<__Shop::deliver, _, _, _>(handle)
     }
     fn ask(Self(handler, call): Self) -> impl rpc::Serving + 'a {
-        let handle = move |(), names| <H as Shop>::ask(handler, names);
+        let handle = move |(), names| rpc::replace_items(
+            rpc::replace(
+                <H as Shop>::ask(handler, names),
+                <rpc::Detected<
+                    __is_start_replaced_Shop__ask,
+                > as rpc::Replace<_, _>>::replace,
+            ),
+            <rpc::Detected<__is_replaced_Shop__ask> as rpc::Replace<_, _>>::replace,
+        );
         call.bidirectional::<__Shop::ask, _, _, _, _>(handle)
     }
     #[allow(deprecated)]
     fn open(Self(handler, call): Self) -> impl rpc::Serving + 'a {
-        let handle = move |()| <H as Shop>::open(handler);
+        let handle = move |()| rpc::replace(
+            <H as Shop>::open(handler),
+            <rpc::Detected<__is_replaced_Shop__open> as rpc::Replace<_, _>>::replace,
+        );
         call.unary::<__Shop::open, _, _, _>(handle)
     }
 }

@@ -1,0 +1,254 @@
+//! Generates the implementations of the trait for its client, and for rpcnet's `Remote`.
+//!
+//! Their bounds are higher-ranked. If one does not hold, rustc then omits the implementation instead of reporting it.
+
+use std::collections::HashSet;
+use std::mem;
+
+use proc_macro2::{Ident, TokenStream};
+use quote::{ToTokens, format_ident, quote};
+use syn::visit_mut::VisitMut;
+use syn::{FnArg, ItemImpl, TraitItem, Type, parse_quote};
+
+use super::obstacle::{Obstacle, can_refuse};
+use super::returned::{ReturnType, parts_of_result};
+use super::sent::Replaceable;
+use super::{Context, Reader, allows_for_users, call};
+use crate::model::{Method, Output, StreamForm, future_output};
+use crate::names::{Names, at_attribute};
+use crate::sent_error::{OpenError, SentError};
+use crate::stream;
+
+pub(super) fn expand(context: &Context<'_>) -> Option<TokenStream> {
+    let Context { service, names, private, allows, .. } = context;
+    let Some(implement) = service.implement() else {
+        // These forms suggest that the trait has callers. Any other service would only compile more slowly.
+        let has_callers = !service.local.is_empty() || service.methods.iter().any(Method::borrows);
+        return has_callers.then(|| implementation(context, Target::Client))?;
+    };
+    let channel = &names.channel;
+    let client = Names::path_of(&names.client);
+    let targets =
+        implement.client.then_some(Target::Client).into_iter().chain(implement.remote.then_some(Target::Remote));
+    let implementations = targets.map(|target| implementation(context, target));
+    Some(quote! {
+        #(#allows)*
+        #[doc(hidden)]
+        impl<#channel: #private::Channel> #private::Calls for #client<#channel> {
+            type Channel = #channel;
+
+            fn caller(this: &Self) -> #private::Caller<#channel> {
+                #private::Clone::clone(&this.caller)
+            }
+        }
+
+        #(#implementations)*
+    })
+}
+
+#[derive(Clone, Copy)]
+enum Target {
+    Client,
+    Remote,
+}
+
+/// The content of an implementation.
+#[derive(Default)]
+pub(super) struct Parts {
+    pub(super) items: TokenStream,
+    pub(super) bounds: Vec<TokenStream>,
+    /// The private items that the bounds use.
+    pub(super) declarations: TokenStream,
+    /// The items that take the place of `declarations` which a `cfg` has removed. A bound cannot have a `cfg`.
+    pub(super) fallbacks: TokenStream,
+}
+
+fn implementation(context: &Context<'_>, target: Target) -> Option<TokenStream> {
+    let Context { service, names, private, allows, .. } = context;
+    let obstacle = Obstacle::find(service);
+    let Parts { items, bounds, declarations, fallbacks } = match &obstacle {
+        None => Body { context, target, conversions: Vec::new() }.parts(),
+        Some(obstacle) if context.reader == Reader::Compiler => obstacle.parts(context)?,
+        Some(_) => return None,
+    };
+    let hidden = obstacle.map(|_| quote!(#[doc(hidden)]));
+    let (bound, implementor) = match target {
+        Target::Client => (quote!(Channel), Names::path_of(&names.client)),
+        Target::Remote => (quote!(Calls), quote!(#private::Remote)),
+    };
+    let (original, channel, name) = (&service.original, &names.channel, at_attribute(&names.service));
+    let (_, arguments, clause) = original.generics.split_for_impl();
+    let predicates = clause.iter().flat_map(|clause| &clause.predicates);
+    let supertraits = Some(&original.supertraits).filter(|bounds| !bounds.is_empty()).into_iter();
+    let sent = service.sent_for_open_error();
+    let own_error = original.items.iter().find_map(|item| match item {
+        TraitItem::Type(item) if service.is_open_error(&item.ident) => Some(at_attribute(&item.ident)),
+        _ => None,
+    });
+    let definition = own_error.iter();
+    let attributes = &service.async_trait.attributes;
+    let mut item: ItemImpl = parse_quote! {
+        #(#allows)*
+        #hidden
+        #(#attributes)*
+        impl<#channel: #private::#bound> #name #arguments for #implementor<#channel>
+        where
+            #(Self: #supertraits,)*
+            #(#predicates,)*
+            #(#bounds,)*
+        {
+            #(type #definition = #sent;)*
+            #items
+        }
+    };
+    // The associated type of a supertrait stays, because the implementation of that trait defines it.
+    let is_own = |open: &&OpenError| own_error.is_some() || matches!(open, OpenError::Parameter(_));
+    if let Some(open) = service.open_error.as_ref().filter(is_own) {
+        open.replacer(&sent).visit_item_impl_mut(&mut item);
+    }
+    let scopes = [declarations, fallbacks].into_iter().filter(|items| !items.is_empty());
+    Some(scopes.fold(item.into_token_stream(), |inner, items| quote!(const _: () = { #items #inner };)))
+}
+
+/// Generates a method of an implementation. Arguments for which `names` has none are ignored.
+pub(super) fn function(
+    context: &Context<'_>,
+    method: &Method,
+    names: impl IntoIterator<Item = Ident>,
+    body: TokenStream,
+) -> TokenStream {
+    let mut signature = method.original.sig.clone();
+    signature.ident = context.namesake(method);
+    let mut names = names.into_iter();
+    for input in &mut signature.inputs {
+        if let FnArg::Typed(argument) = input {
+            argument.pat = names.next().map_or_else(|| parse_quote!(_), |name| parse_quote!(#name));
+        }
+    }
+    let cfgs = &method.attributes.cfgs;
+    let allows = allows_for_users(&method.attributes);
+    let body = if context.reader == Reader::Editor { quote!(loop {}) } else { body };
+    let body = if future_output(&signature).is_some() { quote!(async move { #body }) } else { body };
+    quote!(#(#cfgs)* #(#allows)* #signature { #body })
+}
+
+/// Generates the methods of an implementation, and collects the conversions that they use.
+struct Body<'a> {
+    context: &'a Context<'a>,
+    target: Target,
+    conversions: Vec<(&'a Method, Type)>,
+}
+
+impl<'a> Body<'a> {
+    fn parts(mut self) -> Parts {
+        let Context { service, private, reader, .. } = self.context;
+        let mut parts = Parts::default();
+        let skipped = service.local.iter().filter(|method| method.original.default.is_none());
+        parts.items.extend(service.methods.iter().map(|method| self.remote(method)));
+        parts.items.extend(skipped.map(|method| self.skipped(method)));
+        let mut seen = HashSet::new();
+        for (index, (method, mut conversion)) in self.conversions.into_iter().enumerate() {
+            // An alias can have the conditions and the lint levels of its method.
+            if !(method.attributes.cfgs.is_empty() && method.attributes.allows.is_empty()) {
+                let alias = format_ident!("__Conversion{index}");
+                let attributes = self.context.attributes_of(method);
+                let aliased = service.closed(mem::replace(&mut conversion, parse_quote!(#alias)));
+                parts.declarations.extend(quote!(#attributes type #alias = #aliased;));
+                parts.fallbacks.extend(quote!(type #alias = ();));
+            }
+            if seen.insert(conversion.clone()) {
+                parts.bounds.push(quote!(for<'optional> #conversion: #private::Available));
+            }
+        }
+        if *reader == Reader::Editor { Parts { items: parts.items, ..Parts::default() } } else { parts }
+    }
+
+    fn remote(&mut self, method: &'a Method) -> TokenStream {
+        let context = self.context;
+        let private = &context.private;
+        let receiver = method.original.sig.receiver().map(|receiver| receiver.self_token);
+        let caller = match self.target {
+            Target::Client => quote!(#receiver.caller),
+            Target::Remote => quote!(#private::Calls::caller(&#receiver.0)),
+        };
+        let call = call::invocation(context, method, |requests| quote!(#private::fallible_requests(#requests)));
+        let [value, error] = ReturnType::of(context, method).parts();
+        let detected = Replaceable::response(context, method).map(|response| response.rule());
+        let response = self.conversion(method, [&value, &error], method.output.responded(), detected);
+        let converted = match &method.output {
+            Output::Value(_) => quote!(#response.value(result)),
+            Output::Stream(responses) => {
+                let items = match responses.form {
+                    StreamForm::Opaque => quote!(#response.items(result)),
+                    StreamForm::Boxed => quote!(#private::Box::new(#response.items(result))),
+                    StreamForm::Pinned => quote!(#private::Box::pin(#response.items(result))),
+                };
+                if responses.is_in_result {
+                    let detected = Replaceable::start(context, method).map(|start| start.rule());
+                    let start = self.error_conversion(method, Some(error), detected);
+                    quote! {
+                        match result {
+                            #private::Result::Ok(_) => #private::Result::Ok(#items),
+                            #private::Result::Err(error) => #private::Result::Err(#start.error(error)),
+                        }
+                    }
+                } else {
+                    items
+                }
+            }
+        };
+        let names = method.inputs().map(|argument| call::variable(context, argument));
+        function(context, method, names, quote!(let result = #caller.#call.await; #converted))
+    }
+
+    fn skipped(&mut self, method: &'a Method) -> TokenStream {
+        let private = &self.context.private;
+        if !can_refuse(method) {
+            // The method has a `cfg`, because it would otherwise be an obstacle.
+            self.conversions.push((method, parse_quote!(#private::obstacles::LocalMethod)));
+            return function(self.context, method, None, quote!(#private::obstacles::value()));
+        }
+        let name = format!("{}.{}", self.context.service.wire_name(), method.wire_name());
+        let named = match &method.sent_error {
+            SentError::Named(named) => Some(named.to_token_stream()),
+            SentError::Declared | SentError::Detected => None,
+        };
+        let conversion = self.error_conversion(method, named, None);
+        function(self.context, method, None, quote!(#private::Result::Err(#conversion.skipped(#name))))
+    }
+
+    /// Returns the conversion to the error of the method's outermost `Result`. By default, that error is the `sent` one.
+    fn error_conversion(
+        &mut self,
+        method: &'a Method,
+        sent: Option<TokenStream>,
+        detected: Option<TokenStream>,
+    ) -> TokenStream {
+        let private = &self.context.private;
+        let [_, error] = parts_of_result(private, &stream::without_value(method.output.whole()));
+        let declared = parse_quote!(#private::Result<#private::NoError, #error>);
+        self.conversion(method, [&quote!(#private::NoError), &sent.unwrap_or(error)], &declared, detected)
+    }
+
+    /// Returns an expression for rpcnet's `Conversion` of a sent value and error to the `declared` type.
+    fn conversion(
+        &mut self,
+        method: &'a Method,
+        [value, error]: [&TokenStream; 2],
+        declared: &Type,
+        detected: Option<TokenStream>,
+    ) -> TokenStream {
+        let private = &self.context.private;
+        let rule = match &method.sent_error {
+            SentError::Named(_) if self.context.service.closed(declared.clone()) != *declared => {
+                quote!(#private::Converted<false>)
+            }
+            SentError::Named(_) => quote!(#private::Converted<{ #private::probe!(TAKES_RPC_ERROR, #declared) }>),
+            SentError::Declared | SentError::Detected => detected.unwrap_or_else(|| quote!(#private::Detected<false>)),
+        };
+        let conversion: Type = parse_quote!(#private::Conversion<#value, #error, #declared, #rule>);
+        let expression = quote!(<#conversion as #private::Available>::GET);
+        self.conversions.push((method, conversion));
+        expression
+    }
+}

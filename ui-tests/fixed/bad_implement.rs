@@ -1,0 +1,5 @@
+#[rpcnet::service(implement())]
+pub trait Greeting {
+    async fn greet(&self, name: String) -> Result<String, String>;
+    async fn leave(&self) -> Result<(), String>;
+}

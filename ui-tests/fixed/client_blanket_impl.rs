@@ -1,0 +1,12 @@
+#[rpcnet::service(implement(client))]
+#[async_trait::async_trait]
+pub trait Clock: Sync {
+    async fn hour(&self) -> Result<u8, rpcnet::HandlerError>;
+}
+
+#[async_trait::async_trait]
+impl<T: std::ops::Deref<Target: Clock> + Sync> Clock for T {
+    async fn hour(&self) -> Result<u8, rpcnet::HandlerError> {
+        (**self).hour().await
+    }
+}

@@ -1,0 +1,9 @@
+#[rpcnet::service]
+#[async_trait::async_trait]
+pub trait Clock {
+    async fn hour(&self) -> Result<u8, rpcnet::HandlerError>;
+}
+
+pub fn remote(client: ClockClient) -> Box<dyn Clock> {
+    Box::new(client)
+}

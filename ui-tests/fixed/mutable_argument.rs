@@ -1,0 +1,4 @@
+#[rpcnet::service]
+pub trait Sorter {
+    async fn sort(&self, numbers: Vec<u64>) -> Vec<u64>;
+}

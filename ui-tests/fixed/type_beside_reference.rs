@@ -1,0 +1,7 @@
+#[derive(serde::Serialize, serde::Deserialize)]
+pub struct Score;
+
+#[rpcnet::service]
+pub trait Board {
+    async fn post(&self, scores: &[(&str, &Score)]);
+}
