@@ -48,6 +48,7 @@ chapters! {
     installation: "installation.md",
     concepts: "concepts.md",
     services: "services.md",
+    existing_traits: "existing-traits.md",
     service_macro: "macro.md",
     transports: "transports.md",
     web: "web.md",

@@ -1,4 +1,4 @@
-//! The same caller uses a module in its own process, and behind a connection.
+//! One caller uses a module in its own process, and behind a connection.
 //!
 //! ```text
 //! remote-module                 both ways, with a server in this process
