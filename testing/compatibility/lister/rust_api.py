@@ -37,11 +37,14 @@ def lines(crate: Path, documentation: Path) -> Iterator[str]:
     yield from (line for line in signatures if not (line.startswith("impl") and " !" in line))
 
 
-def is_internal(item: Item) -> bool:
+def is_internal(item: Item, index: dict[str, Item]) -> bool:
     """Returns whether programs must not use the item. Hidden re-exports and deprecated items are released names."""
     inner = item["inner"]
     if "use" in inner:
-        return bool(inner["use"]["name"].startswith("__"))
+        # For the re-export of a macro, rustdoc also lists a private module of the same name.
+        module = index.get(str(inner["use"]["id"]), {"inner": {}})["inner"].get("module")
+        is_private = module and module["is_stripped"] and not inner["use"]["is_glob"]
+        return bool(is_private or inner["use"]["name"].startswith("__"))
     if "impl" in inner and inner["impl"]["trait"]:
         return inner["impl"]["trait"]["path"].split("::")[-1] in UNSTABLE_TRAITS
     return {"other": "#[doc(hidden)]"} in item["attrs"] and not item["deprecation"]
@@ -52,7 +55,8 @@ def remove_internal_members(item: Item, index: dict[str, Item]) -> None:
     if not isinstance(inner, dict):
         return
     for key in inner.keys() & {"items", "impls", "implementations"}:
-        inner[key] = [member for member in inner[key] if str(member) in index and not is_internal(index[str(member)])]
+        known = [member for member in inner[key] if str(member) in index]
+        inner[key] = [member for member in known if not is_internal(index[str(member)], index)]
     if kind == "impl" and inner["trait"]:
         # The trait determines the methods.
         inner["items"] = [member for member in inner["items"] if "assoc_type" in index[str(member)]["inner"]]
