@@ -108,6 +108,8 @@ fn serve_queued_requests(connections: usize) {
         // From now on, the server expects large responses.
         application.block_on(client.call("fetch", "")).expect("a response");
     }
+    // An unreleased response would keep the requests from filling the memory.
+    application.block_on(common::until("all memory is released", || server.monitor().load().memory_for_messages == 0));
     let call = |client: Client| async move { client.call("fetch", vec![0; 60_000]).await };
     let refused = || server.monitor().refusals().find(|(reason, _)| *reason == "out_of_memory").map_or(0, |(_, n)| n);
     let mut calls = Vec::new();

@@ -67,6 +67,24 @@ fn a_burst_in_its_own_window_does_not_make_a_connection_excessive() {
     assert_eq!([0, 1].map(|index| ledger.standing(connections[index]).is_excessive()), [false, true]);
 }
 
+#[test]
+fn handlers_start_one_at_a_time_if_their_requests_fill_a_maximum() {
+    for (count, addresses, connection_max) in [(1, 1, BUDGET), (1, 1, 2 * MESSAGE), (32, 1, BUDGET), (32, 32, BUDGET)] {
+        let (mut ledger, connections) = ledger(count, addresses);
+        ledger.limits = MemoryLimits { connection_max, when_full: WhenFull::Refuse, ..ledger.limits };
+        for &connection in connections.iter().cycle().take(BUDGET / MIB) {
+            if ledger.standing(connection).allows(Use::Request, MIB) {
+                ask(&mut ledger, connection, Use::Request, MIB, Until::Processed);
+            }
+        }
+        let [first, second] = [connections[0], connections[connections.len() - 1]]
+            .map(|connection| ask(&mut ledger, connection, Use::Response, MESSAGE, Until::Responded));
+        assert_eq!([first, second].map(|id| ledger.bytes(id)), [MESSAGE, 0], "{count} connections");
+        ledger.remove(first);
+        assert_eq!(ledger.bytes(second), MESSAGE, "{count} connections");
+    }
+}
+
 #[derive(Clone, Debug)]
 enum Step {
     Ask { connection: usize, usage: Use, bytes: usize },
