@@ -40,6 +40,12 @@ impl Reply {
         Self::new(status, Message::Shared(detail.into()))
     }
 
+    /// Returns whether this is the method's value or error, and no refusal or failure.
+    #[inline]
+    pub(crate) fn is_from_handler(&self) -> bool {
+        matches!(self.status, Status::Ok | Status::Application(_))
+    }
+
     /// Creates the reply of a handler that was dropped before it returned, for example by a shutdown of its runtime.
     pub(crate) fn dropped(started: bool) -> Self {
         match started {

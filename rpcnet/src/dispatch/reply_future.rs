@@ -264,7 +264,7 @@ impl ReplyFuture {
     fn record_response(&self, share: &Share, reply: &Reply) {
         let Some(started_at) = self.started_at.filter(|_| self.route.kind == MethodKind::Unary) else { return };
         // A call that was stopped says nothing about the size of responses.
-        if matches!(reply.status, Status::Ok | Status::Application(_)) {
+        if reply.is_from_handler() {
             share.record_response(&self.route.response_size, reply.message.as_slice().len());
             ResponseMemory::on_response(&self.route.response_size, || started_at.elapsed() < PROMPT_RESPONSE);
         }

@@ -17,7 +17,7 @@ use futures::{
 use rpcnet::{Client, ErrorKind, Executed, Server, ServerConfigBuilder, prelude::*, stream};
 use tokio::{
     runtime::Builder,
-    sync::{Barrier, Mutex, watch},
+    sync::{Barrier, Mutex, Notify, watch},
     task::JoinSet,
     time::timeout,
 };
@@ -126,6 +126,38 @@ fn serve_queued_requests(connections: usize) {
         }
     }
     assert!(served > 30, "there is memory for a quarter of the calls, and {served} were served");
+}
+
+#[test]
+fn small_responses_of_inline_handlers_end_the_expectation_of_large_ones() {
+    const EXPECTED_BYTES: usize = 60_000;
+    /// Too large for a lane, so the handler runs as a task.
+    const REQUEST_BYTES: usize = 100_000;
+    network::run(async {
+        let started = Arc::new(Notify::new());
+        let starts = Arc::clone(&started);
+        let handler = move |request: Bytes| {
+            let starts = Arc::clone(&starts);
+            async move {
+                if request.starts_with(b"w") {
+                    starts.notify_one();
+                    pending::<()>().await;
+                }
+                Ok(vec![1_u8; request.len().min(EXPECTED_BYTES)])
+            }
+        };
+        let server = Server::builder(development().build().expect("valid")).register("get", handler);
+        let server = server.start().await.expect("a free port");
+        let client = raw_client(&server).await;
+        let small = [0; 2 * CALLS_UNTIL_INLINE as usize];
+        for bytes in small.into_iter().chain([REQUEST_BYTES]).chain(small) {
+            client.call("get", vec![0; bytes]).await.expect("a response");
+        }
+        let _call = tokio::spawn(async move { client.call("get", vec![b'w'; REQUEST_BYTES]).await });
+        started.notified().await;
+        let held = server.monitor().load().memory_for_messages;
+        assert!(held < REQUEST_BYTES + EXPECTED_BYTES / 2, "the call holds {held} bytes");
+    });
 }
 
 #[test]

@@ -75,10 +75,14 @@ impl<'a> Calls<'a> {
         let metadata_bytes = admitted.metadata.memory_bytes();
         let route = admitted.route;
         match self.starter.begin(admitted, message) {
-            Begun::Replied(reply) if self.fits_on_lane(&reply) => self.writer.put(head.call_id, &reply),
             Begun::Replied(reply) => {
-                session.share.record_response(&route.response_size, reply.message.as_slice().len());
-                self.respond_in_task(head, reply);
+                if reply.is_from_handler() {
+                    session.share.record_response(&route.response_size, reply.message.as_slice().len());
+                }
+                match self.fits_on_lane(&reply) {
+                    true => self.writer.put(head.call_id, &reply),
+                    false => self.respond_in_task(head, reply),
+                }
             }
             Begun::Running(call) => self.spawn(head.call_id, call, message_bytes + metadata_bytes),
         }
