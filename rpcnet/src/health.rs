@@ -80,7 +80,7 @@ impl Health for HealthState {
         let server =
             self.server().ok_or_else(|| NotReady { reasons: vec![("server".into(), NotRunning.to_string())] })?;
         server.readiness()?;
-        let max_calls = server.config.settings().limits.max_calls;
+        let max_calls = server.config.settings().limits.max_calls();
         Ok(ReadinessReport { calls_in_flight: server.calls_in_flight(), max_calls, values: server.hooks.values() })
     }
 }

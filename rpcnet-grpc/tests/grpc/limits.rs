@@ -55,6 +55,14 @@ async fn the_names_of_fields_do_not_count_towards_the_size_of_a_request() -> Tes
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_chosen_message_size_applies_although_it_equals_the_default() -> TestResult {
+    let config = ServerConfig::development().with_max_message_size(4 << 20);
+    let setup = start_with(config, |gateway| gateway.with_max_request_size(8 << 20)).await?;
+    assert_eq!(setup.client.call("Echo", &"a".repeat(5_000_000)).await?.code().await?, Code::ResourceExhausted);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_reset_upload_is_an_error_for_the_handler() -> TestResult {
     let setup = start().await?;
     let (upload, _answer) = setup.client.open("Join", &[]);

@@ -294,7 +294,7 @@ impl ServerConfigBuilder {
         /// Sets the maximum size of an encoded request or response, in bytes (default: 4 MiB).
         ///
         /// Must be between 1 byte and 1 GiB. The server refuses larger requests without buffering them.
-        pub fn with_max_message_size(bytes: usize) => limits.message_bytes_max = bytes;
+        pub fn with_max_message_size(bytes: usize) => limits.message_bytes_max = Some(bytes);
 
         /// Sets how deeply the values of a request may be nested (default: 256). Each struct, enum, list and map is a
         /// level, and so are the arguments together. Must be between 128 and 10,000.
@@ -320,7 +320,7 @@ impl ServerConfigBuilder {
         /// half of the limit, or 64 calls if that is more. When the limit is reached and a client with few calls makes
         /// another one, the server makes room by disconnecting the client with the most calls, provided that it has
         /// several times as many.
-        pub fn with_max_concurrent_calls(calls: usize) => limits.max_calls = calls;
+        pub fn with_max_concurrent_calls(calls: usize) => limits.max_calls = Some(calls);
 
         /// Sets the maximum number of connections (default: 10,000).
         ///

@@ -5,16 +5,16 @@ use crate::{ConfigError, codec::DEPTH, limits::ServerLimits};
 
 impl ServerLimits {
     pub(crate) fn check(&self) -> Result<(), ConfigError> {
-        in_range("with_max_message_size", self.message_bytes_max, MESSAGE_BYTES)?;
+        in_range("with_max_message_size", self.message_bytes_max(), MESSAGE_BYTES)?;
         in_range("with_max_depth", self.depth_max, DEPTH)?;
         in_range("with_max_unary_calls_per_connection", self.calls_per_connection_max, 1..=CALLS_PER_CONNECTION)?;
-        in_range("with_max_concurrent_calls", self.max_calls, COUNT)?;
+        in_range("with_max_concurrent_calls", self.max_calls(), COUNT)?;
         in_range("with_max_connections", self.max_connections, COUNT)?;
         in_range("with_max_concurrent_handshakes", self.handshakes_in_flight_max, COUNT)?;
         in_range("with_stall_timeout", self.stall_timeout(), TIMEOUT)?;
         super::limits::optional_in_range("with_max_unary_timeout", self.timeout_max, CALL_TIMEOUT)?;
         // New requests may use half of the limit. That half must be large enough for a request of the maximum size.
-        let least = 2 * self.message_bytes_max;
+        let least = 2 * self.message_bytes_max();
         if let Some(budget) = self.memory_budget {
             in_range("with_memory_budget", budget, least..=usize::MAX)?;
         }
@@ -41,7 +41,7 @@ mod tests {
 
     #[test]
     fn an_error_contains_the_setting_and_the_range() {
-        let limits = ServerLimits { max_calls: 0, ..ServerLimits::default() };
+        let limits = ServerLimits { max_calls: Some(0), ..ServerLimits::default() };
         let message = limits.check().expect_err("no call at all").to_string();
         assert_eq!(message, "with_max_concurrent_calls: 0 is out of range: use 1 to 100000000");
     }

@@ -160,8 +160,8 @@ fn server_settings_are_applied() -> TestResult {
         .build()?;
     let limits = &config.settings().limits;
     let connection = &config.settings().connection;
-    assert_eq!((config.settings().bind_addr.port(), limits.message_bytes_max), (7443, 1000));
-    assert_eq!((limits.calls_per_connection_max, limits.max_calls, limits.max_connections), (11, 12, 13));
+    assert_eq!((config.settings().bind_addr.port(), limits.message_bytes_max()), (7443, 1000));
+    assert_eq!((limits.calls_per_connection_max, limits.max_calls(), limits.max_connections), (11, 12, 13));
     assert_eq!((limits.buffer_bytes_per_connection_max(), limits.buffer_bytes_max()), (4000, 5000));
     assert_eq!((connection.connection_window_bytes, connection.stream_window_bytes), (Some(1 << 22), Some(1 << 21)));
     Ok(())

@@ -97,7 +97,7 @@ impl Gate {
         Self {
             application: host.application.clone(),
             inline_handlers: host.inline_handlers,
-            request_bytes_max: share.limits().message_bytes_max,
+            request_bytes_max: share.limits().message_bytes_max(),
             limits: Some(limits),
             login: login::CallerLogin::new(host, share),
             ..Self::unlimited(&host.router, origin)

@@ -11,10 +11,12 @@ use crate::{
 /// The limits of a server, which restrict its memory usage.
 #[derive(Debug, Clone)]
 pub(crate) struct ServerLimits {
-    pub(crate) message_bytes_max: usize,
+    /// `None` selects the default, which a gateway's limit replaces.
+    pub(crate) message_bytes_max: Option<usize>,
     pub(crate) depth_max: u16,
     pub(crate) calls_per_connection_max: u32,
-    pub(crate) max_calls: usize,
+    /// `None` selects the default, which has a reserve for small clients.
+    pub(crate) max_calls: Option<usize>,
     pub(crate) max_connections: usize,
     pub(crate) handshakes_in_flight_max: usize,
     /// The maximum number of buffered bytes for each connection. `None` selects the default, which depends on the
@@ -32,18 +34,20 @@ pub(crate) struct ServerLimits {
 }
 
 impl ServerLimits {
+    #[inline]
+    pub(crate) fn message_bytes_max(&self) -> usize {
+        self.message_bytes_max.unwrap_or(MESSAGE_BYTES_DEFAULT)
+    }
+
     /// Returns the maximum size of a message that a gateway has limited to `transcoded_bytes_max`. A limit that a program
     /// has chosen still applies.
     pub(crate) fn message_bytes_max_behind_gateway(&self, transcoded_bytes_max: usize) -> usize {
-        match self.message_bytes_max {
-            MESSAGE_BYTES_DEFAULT => transcoded_bytes_max.max(MESSAGE_BYTES_DEFAULT),
-            chosen => chosen,
-        }
+        self.message_bytes_max.unwrap_or(transcoded_bytes_max.max(MESSAGE_BYTES_DEFAULT))
     }
 
     /// Returns the limits for the responses to the server's own calls.
     pub(crate) fn of_responses(&self) -> ResponseLimits {
-        ResponseLimits { message_bytes_max: self.message_bytes_max, depth_max: self.depth_max }
+        ResponseLimits { message_bytes_max: self.message_bytes_max(), depth_max: self.depth_max }
     }
 
     #[inline]
@@ -66,13 +70,18 @@ impl ServerLimits {
         MemoryLimits {
             budget: self.buffer_bytes_max(),
             connection_max: self.buffer_bytes_per_connection_max(),
-            message_max: self.message_bytes_max,
+            message_max: self.message_bytes_max(),
             when_full: self.when_full(),
         }
     }
 
+    #[inline]
+    pub(crate) fn max_calls(&self) -> usize {
+        self.max_calls.unwrap_or(CALLS)
+    }
+
     pub(super) fn has_default_max_calls(&self) -> bool {
-        self.max_calls == CALLS
+        self.max_calls.is_none()
     }
 
     /// Returns the maximum duration of a unary call whose method has the timeout `declared`.
@@ -97,7 +106,7 @@ impl ServerLimits {
 
     pub(crate) fn buffer_bytes_max(&self) -> usize {
         let per_connection = self.buffer_bytes_per_connection_max.unwrap_or_default();
-        let default = BUFFER_BYTES.max(MESSAGES * self.message_bytes_max).max(2 * per_connection);
+        let default = BUFFER_BYTES.max(MESSAGES * self.message_bytes_max()).max(2 * per_connection);
         self.buffer_bytes_max.or(self.memory_budget).unwrap_or(default)
     }
 }
@@ -105,10 +114,10 @@ impl ServerLimits {
 impl Default for ServerLimits {
     fn default() -> Self {
         Self {
-            message_bytes_max: MESSAGE_BYTES_DEFAULT,
+            message_bytes_max: None,
             depth_max: DEPTH_DEFAULT,
             calls_per_connection_max: 4096,
-            max_calls: CALLS,
+            max_calls: None,
             max_connections: 10_000,
             handshakes_in_flight_max: 1024,
             buffer_bytes_per_connection_max: None,
@@ -136,3 +145,19 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The minimum rate in bytes per second at which a client must send requests and acknowledge responses. A slower client
 /// counts as stalled.
 const STALL_BYTES_PER_SECOND: usize = 1024;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: usize = 1 << 20;
+
+    #[test]
+    fn a_setting_that_equals_its_default_counts_as_set() {
+        let unset = ServerLimits::default();
+        assert_eq!((unset.message_bytes_max(), unset.max_calls()), (4 * MIB, 65_536));
+        let set = ServerLimits { message_bytes_max: Some(4 * MIB), max_calls: Some(65_536), ..unset.clone() };
+        assert_eq!([&unset, &set].map(|limits| limits.message_bytes_max_behind_gateway(9 * MIB)), [9 * MIB, 4 * MIB]);
+        assert_eq!([&unset, &set].map(ServerLimits::has_default_max_calls), [true, false]);
+    }
+}

@@ -197,7 +197,7 @@ impl Share {
     pub(crate) fn has_room_for_call(&self, is_streaming: bool) -> bool {
         let usage = self.usage(Resource::Calls).with(1);
         let unary_calls = usage.connection.saturating_sub(self.used.get(Resource::StreamingCalls));
-        let is_fair = usage.is_fair(self.limits().max_calls, CALLS_GUARANTEED, Purpose::New);
+        let is_fair = usage.is_fair(self.limits().max_calls(), CALLS_GUARANTEED, Purpose::New);
         // The carrier limits the number of streaming calls, because each needs a stream of its own.
         (is_streaming || unary_calls <= self.limits().calls_per_connection_max as usize)
             && (is_fair || usage.connection <= CALLS_GUARANTEED && self.finds_room_for_call(usage, is_streaming))
@@ -209,7 +209,7 @@ impl Share {
     fn finds_room_for_call(&self, usage: LimitUsage, is_streaming: bool) -> bool {
         let limits = self.limits();
         let is_default = limits.has_default_max_calls();
-        let limit = limits.max_calls + if is_default { limits.max_calls / CALLS_RESERVE_PART } else { 0 };
+        let limit = limits.max_calls() + if is_default { limits.max_calls() / CALLS_RESERVE_PART } else { 0 };
         let is_fair = |usage: LimitUsage| usage.is_fair(limit, CALLS_GUARANTEED, Purpose::New);
         let make_room = || self.accounts.clients.make_room(self.account.key, usage, Scarce::Calls, is_fair);
         !(is_default && is_streaming) && (is_fair(usage) || make_room())
@@ -267,7 +267,7 @@ impl Share {
                 && standing.allows(Use::SmallRequest, 0);
             (usage.connection, has_floor || standing.is_within_share(doubled, Purpose::New))
         });
-        has_room || own <= self.limits().message_bytes_max / 2 && self.makes_room(0, Purpose::New)
+        has_room || own <= self.limits().message_bytes_max() / 2 && self.makes_room(0, Purpose::New)
     }
 
     /// Returns the size for which a handler needs memory before it runs, or 0.
@@ -285,7 +285,7 @@ impl Share {
     #[inline]
     pub(crate) fn record_response(&self, size: &ResponseSize, bytes: usize) {
         // A larger response is refused, so later calls must not reserve memory for its full size.
-        size.record(bytes.min(self.limits().message_bytes_max));
+        size.record(bytes.min(self.limits().message_bytes_max()));
         if bytes > SMALL_MESSAGE_BYTES {
             self.has_had_large_response.store(true, Ordering::Relaxed);
         }
@@ -307,7 +307,7 @@ impl Share {
         }
         self.log_shortage();
         let evicts_up_to = match purpose {
-            Purpose::New => limits.message_bytes_max,
+            Purpose::New => limits.message_bytes_max(),
             Purpose::Existing => limits.buffer_bytes_per_connection_max(),
         };
         usage.connection <= evicts_up_to

@@ -162,7 +162,7 @@ impl ServerMonitor {
             used_slots: pools.iter().map(|pool| pool.used()).sum(),
             stuck_slots: pools.iter().map(|pool| pool.stuck()).sum(),
             calls_in_flight: self.shared.calls_in_flight(),
-            max_calls: limits.max_calls,
+            max_calls: limits.max_calls(),
             draining: self.shared.life().is_draining(),
             connections: self.shared.life().connections(),
             max_connections: limits.max_connections,

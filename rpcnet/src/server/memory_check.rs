@@ -22,7 +22,7 @@ fn warning(settings: &ServerSettings, limit: u64) -> Option<String> {
     let peak = budget.saturating_mul(factor);
     let [peak_mib, limit_mib, fitting_mib] = [peak, limit, limit / factor].map(|bytes| bytes / MIB);
     // A budget must hold two messages.
-    let messages = match 2 * settings.limits.message_bytes_max as u64 > fitting_mib * MIB {
+    let messages = match 2 * settings.limits.message_bytes_max() as u64 > fitting_mib * MIB {
         true => " and `with_max_message_size` to half of that",
         false => "",
     };

@@ -216,7 +216,7 @@ impl<'a> Reverse<'a> {
         let share = Share::new(&server.peers.responses, Arc::clone(&carrier) as _, None);
         let direction = Direction::Reverse(share, server.host.application.clone());
         let own = server.config.settings();
-        let settings = CallingSettings::of_server(&own.connection, own.limits.message_bytes_max, direction);
+        let settings = CallingSettings::of_server(&own.connection, own.limits.message_bytes_max(), direction);
         let load_reports = LoadReports::new(Arc::clone(&self.load) as _);
         let opened = Connection::open((carrier, responses), settings, &load_reports, |_| pending());
         let connection = match timeout(server.config.settings().handshake_timeout, opened).await {

@@ -44,7 +44,7 @@ fn sizes_durations_and_names_are_parsed() {
                 keep_alive_interval = '1500ms'\nmax_connection_age = 'none'\ncipher_suites = ['AES-256-GCM']";
     let config = server::load(&input(file, &[])).expect("valid").build().expect("valid");
     let settings = config.settings();
-    assert_eq!((settings.limits.message_bytes_max, settings.limits.max_connections), (2 << 20, 1_000));
+    assert_eq!((settings.limits.message_bytes_max(), settings.limits.max_connections), (2 << 20, 1_000));
     assert_eq!(settings.connection.keep_alive_interval, Some(Duration::from_millis(1_500)));
     assert_eq!(settings.connection.age_max, None);
     assert_eq!(settings.connection.cipher_suites, [crate::CipherSuite::Aes256Gcm]);

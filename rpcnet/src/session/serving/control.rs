@@ -29,7 +29,7 @@ pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send
     let lends_slots = hello.has_slots() && session.gate.may_use_slots() && !session.gate.is_login_refused();
     let has_outlooks = hello.has_outlooks() && session.gate.may_reach_workers() && !session.gate.is_login_refused();
     let mut out = BytesMut::new();
-    Hello::new(limits.calls_per_connection_max, limits.message_bytes_max as u64)
+    Hello::new(limits.calls_per_connection_max, limits.message_bytes_max() as u64)
         .with_rows(hello.supports_rows() && host.router.accepts_rows())
         .with_duplex(hello.is_duplex() && session.duplex.is_some())
         .with_slots(lends_slots)

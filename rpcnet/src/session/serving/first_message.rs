@@ -156,7 +156,7 @@ impl<'a> FirstMessage<'a> {
     }
 
     fn checked(&self, size: usize) -> Result<usize, RpcError> {
-        let bytes_max = self.session.share.limits().message_bytes_max;
+        let bytes_max = self.session.share.limits().message_bytes_max();
         if size <= bytes_max { Ok(size) } else { Err(RpcError::message_too_large(bytes_max)) }
     }
 
@@ -166,7 +166,7 @@ impl<'a> FirstMessage<'a> {
         let compression = self.compression;
         // The task owns the permit, so that its memory counts until it has ended.
         let task = self.session.host.application.spawn(async move {
-            let bytes_max = session.share.limits().message_bytes_max;
+            let bytes_max = session.share.limits().message_bytes_max();
             let reserve = |length: usize| permit.memory.grow_to(Use::of_request(length), length);
             let work = || decompress(message, compression, bytes_max, reserve);
             let message = session.host.run_compression(&session.share, work).await?;

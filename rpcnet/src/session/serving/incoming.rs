@@ -53,7 +53,7 @@ impl Session {
 
 /// Waits for the start of the next message of a stream with credit, and returns its announced size.
 pub(super) async fn announced_size(share: &Share, frames: &mut FrameReceiver) -> Result<Option<usize>, RpcError> {
-    let bytes_max = share.limits().message_bytes_max;
+    let bytes_max = share.limits().message_bytes_max();
     match frames.announced_size().await? {
         Some(size) if size > bytes_max => Err(RpcError::message_too_large(bytes_max)),
         size => Ok(size),
@@ -91,7 +91,7 @@ pub(super) async fn message(
         }
         Ok(())
     };
-    let mut read = pin!(frames.next_message(share.limits().message_bytes_max, count));
+    let mut read = pin!(frames.next_message(share.limits().message_bytes_max(), count));
     poll_fn(|cx| match read.as_mut().poll(cx) {
         Poll::Pending if memory.lock().poll_revoked(cx).is_ready() => Poll::Ready(Err(stalled(share))),
         polled => polled,

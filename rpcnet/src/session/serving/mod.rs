@@ -213,7 +213,7 @@ impl Session {
     /// Returns the maximum size in bytes of a response that both ends permit.
     fn response_bytes_max(&self) -> usize {
         let caller = self.hello.get().map_or(u64::MAX, |hello| hello.message_bytes_max);
-        usize::try_from(caller).unwrap_or(usize::MAX).min(self.share.limits().message_bytes_max)
+        usize::try_from(caller).unwrap_or(usize::MAX).min(self.share.limits().message_bytes_max())
     }
 }
 
