@@ -77,6 +77,7 @@ pub(crate) fn run(carrier: Carrier) -> Result<()> {
         let config = ServerConfig::builder()
             .with_bind_addr((Ipv4Addr::LOCALHOST, 0))
             .with_cert_and_key(format!("{CERTIFICATES}/server.pem"), format!("{CERTIFICATES}/server-key.pem"))
+            .with_memory_budget(MEMORY_BUDGET)
             .with_tcp_fallback(carrier == Carrier::Tcp)
             .build()?;
         let server = Server::builder(config).service(VictimServer::new(Handler)).start().await?;
@@ -84,6 +85,9 @@ pub(crate) fn run(carrier: Carrier) -> Result<()> {
         pending().await
     })
 }
+
+/// The smallest default, so that the results do not depend on the machine's memory.
+const MEMORY_BUDGET: usize = 128 << 20;
 
 /// The project's development certificates.
 pub(crate) const CERTIFICATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../certs");

@@ -4,10 +4,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use connectrpc::CompressionRegistry;
-use rpcnet::{Client, ClientConfig, ErrorKind, Metadata, ServerConfig};
+use rpcnet::{Client, ClientConfig, ErrorKind, Metadata, ServerConfig, ServerConfigBuilder};
 use tonic::Code;
 
 use crate::{TestResult, client::*, shop::*, until};
+
+fn on_small_machine() -> ServerConfigBuilder {
+    ServerConfig::development().with_memory_budget(128 << 20)
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_the_gateway_limits_the_size_and_it_counts_the_bytes_of_the_client() -> TestResult {
@@ -23,7 +27,7 @@ async fn only_the_gateway_limits_the_size_and_it_counts_the_bytes_of_the_client(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_burst_beyond_the_memory_of_the_server_is_served() -> TestResult {
     const CALLS: usize = 64;
-    let setup = start().await?;
+    let setup = start_with(on_small_machine(), |gateway| gateway).await?;
     let text = format!("hold{}", "a".repeat(2_400_000));
     let answers: Vec<_> = (0..CALLS).map(|_| setup.client.call("Echo", &text)).collect();
     let codes = futures::future::try_join_all(answers.into_iter().map(async |answer| answer.await?.code().await));
@@ -39,7 +43,7 @@ async fn a_burst_beyond_the_memory_of_the_server_is_served() -> TestResult {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_request_beyond_the_memory_of_the_server_is_served() -> TestResult {
     const BYTES: usize = 70 << 20;
-    let setup = start_with(ServerConfig::development(), |gateway| gateway.with_max_request_size(2 * BYTES)).await?;
+    let setup = start_with(on_small_machine(), |gateway| gateway.with_max_request_size(2 * BYTES)).await?;
     setup.shop.release();
     let text = format!("hold{}", "a".repeat(BYTES));
     assert_eq!(setup.client.call("Echo", &text).await?.text().await?, text.len().to_string());

@@ -327,8 +327,10 @@ impl ServerConfigBuilder {
         /// Must be between 1 and 100,000,000. Further connections are closed immediately.
         pub fn with_max_connections(connections: usize) => limits.max_connections = connections;
 
-        /// Sets the memory for the messages of all clients together, in bytes, beyond which senders wait (default:
-        /// 128 MiB, or 16 times the maximum message size if that is more).
+        /// Sets the memory for the messages of all clients together, in bytes, beyond which senders wait.
+        ///
+        /// On Linux, the default is an eighth of the memory of the machine or the cgroup, between 128 MiB and 2 GiB.
+        /// Elsewhere, and on a simulated network, it is 128 MiB. It is at least 16 times the maximum message size.
         ///
         /// Must be at least twice the maximum message size. Requests count until their handlers have finished, stream
         /// messages until their handlers receive them, and responses until the client has acknowledged them. Requests
@@ -362,7 +364,8 @@ impl ServerConfigBuilder {
         /// [budget](Self::with_memory_budget)).
         ///
         /// Must be at least twice the maximum message size, and at most the limit for all clients. With this setting,
-        /// calls are refused as described for [`with_max_memory_for_messages`](Self::with_max_memory_for_messages).
+        /// calls are refused as described for [`with_max_memory_for_messages`](Self::with_max_memory_for_messages),
+        /// and the default limit for all clients does not grow with the machine's memory.
         pub fn with_max_memory_per_connection(bytes: usize) => limits.buffer_bytes_per_connection_max = Some(bytes);
 
         /// Sets how long a client may make no progress before it is disconnected (default: only a stalled call is
@@ -589,6 +592,7 @@ impl ServerConfigBuilder {
         let verifies_clients = !self.trusted.is_empty();
         self.connection.age_max.get_or_insert(verifies_clients.then_some(CHECK_INTERVAL_MAX));
         let connection = self.connection.check(None)?;
+        self.limits.usable_memory = if connection.is_simulated() { None } else { crate::sys::memory::usable() };
         if connection.is_simulated() && self.listeners.has_tls() && !self.listeners.has_quic() {
             return Err(ConfigError::setting(
                 "with_tcp_only",

@@ -25,8 +25,11 @@ pub(crate) struct ServerLimits {
     /// The maximum number of buffered bytes for all connections together. `None` selects the default, which depends on
     /// the maximum message size.
     pub(crate) buffer_bytes_max: Option<usize>,
-    /// The memory beyond which senders wait. `None` selects the default, which depends on the maximum message size.
+    /// The memory beyond which senders wait. `None` selects the default, which depends on the maximum message size and
+    /// on `usable_memory`.
     pub(crate) memory_budget: Option<usize>,
+    /// The bytes that the process may use. `None` if they are unknown, and in simulations, which must be repeatable.
+    pub(crate) usable_memory: Option<u64>,
     /// `None` selects the default, with which clients may stall while no other call needs memory.
     pub(crate) stall_timeout: Option<Duration>,
     /// The maximum duration of a unary call. `None` selects the default, which depends on the method.
@@ -105,9 +108,16 @@ impl ServerLimits {
     }
 
     pub(crate) fn buffer_bytes_max(&self) -> usize {
-        let per_connection = self.buffer_bytes_per_connection_max.unwrap_or_default();
-        let default = BUFFER_BYTES.max(MESSAGES * self.message_bytes_max()).max(2 * per_connection);
-        self.buffer_bytes_max.or(self.memory_budget).unwrap_or(default)
+        self.buffer_bytes_max.or(self.memory_budget).unwrap_or_else(|| self.default_buffer_bytes())
+    }
+
+    fn default_buffer_bytes(&self) -> usize {
+        let wanted = match (self.buffer_bytes_per_connection_max, self.usable_memory) {
+            (Some(per_connection), _) => 2 * per_connection,
+            (None, Some(bytes)) => (usize::try_from(bytes).unwrap_or(usize::MAX) / MEMORY_PART).min(BUDGET_BYTES_MAX),
+            (None, None) => 0,
+        };
+        wanted.max(BUFFER_BYTES).max(MESSAGES * self.message_bytes_max())
     }
 }
 
@@ -123,15 +133,20 @@ impl Default for ServerLimits {
             buffer_bytes_per_connection_max: None,
             buffer_bytes_max: None,
             memory_budget: None,
+            usable_memory: None,
             stall_timeout: None,
             timeout_max: None,
         }
     }
 }
 
-/// The default limit of buffered bytes. It is enough for thousands of responses of up to 64 KiB. `benches/attacks`
-/// measures the resulting memory of a server under attack.
+/// The smallest default limit of buffered bytes. It is enough for thousands of responses of up to 64 KiB.
+/// `benches/attacks` measures the resulting memory of a server under attack.
 const BUFFER_BYTES: usize = 128 * 1024 * 1024;
+
+/// The default budget is the usable memory divided by this number, up to [`BUDGET_BYTES_MAX`].
+const MEMORY_PART: usize = 8;
+const BUDGET_BYTES_MAX: usize = 2 * 1024 * 1024 * 1024;
 
 /// The default limit of buffered bytes has room for at least this many messages of the maximum size.
 const MESSAGES: usize = 16;
@@ -151,6 +166,31 @@ mod tests {
     use super::*;
 
     const MIB: usize = 1 << 20;
+
+    fn on_machine(mib: usize) -> ServerLimits {
+        ServerLimits { usable_memory: Some(mib as u64 * MIB as u64), ..ServerLimits::default() }
+    }
+
+    #[test]
+    fn default_budget_follows_the_memory() {
+        let budgets = [256, 1024, 4000, 16_384, 500_000].map(|mib| on_machine(mib).buffer_bytes_max() / MIB);
+        assert_eq!(budgets, [128, 128, 500, 2048, 2048]);
+        assert_eq!(ServerLimits::default().buffer_bytes_max(), 128 * MIB);
+        assert_eq!(
+            ServerLimits { message_bytes_max: Some(64 * MIB), ..on_machine(4000) }.buffer_bytes_max(),
+            1024 * MIB
+        );
+    }
+
+    #[test]
+    fn chosen_limits_do_not_follow_the_memory() {
+        let chosen = [
+            ServerLimits { memory_budget: Some(16 * MIB), ..on_machine(4000) },
+            ServerLimits { buffer_bytes_max: Some(16 * MIB), ..on_machine(4000) },
+            ServerLimits { buffer_bytes_per_connection_max: Some(16 * MIB), ..on_machine(4000) },
+        ];
+        assert_eq!(chosen.map(|limits| limits.buffer_bytes_max() / MIB), [16, 16, 128]);
+    }
 
     #[test]
     fn a_setting_that_equals_its_default_counts_as_set() {

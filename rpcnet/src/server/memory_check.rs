@@ -1,28 +1,34 @@
 //! Warns of limits that cannot fit the memory of the server's container.
 
-use crate::{config::ServerSettings, limits::WhenFull, sys::cgroup};
+use crate::{
+    config::{ConnectionSettings, ServerSettings},
+    limits::{ServerLimits, WhenFull},
+    sys::memory,
+};
 
 pub(super) fn warn_if_memory_is_short(settings: &ServerSettings) {
     if settings.connection.is_simulated() {
         return;
     }
-    if let Some(warning) = cgroup::memory_limit().and_then(|limit| warning(settings, limit)) {
+    if let Some(warning) =
+        memory::cgroup_limit().and_then(|limit| warning(&settings.limits, &settings.connection, limit))
+    {
         tracing::warn!("{warning}");
     }
 }
 
-fn warning(settings: &ServerSettings, limit: u64) -> Option<String> {
-    let budget = settings.limits.buffer_bytes_max() as u64;
+fn warning(limits: &ServerLimits, connection: &ConnectionSettings, limit: u64) -> Option<String> {
+    let budget = limits.buffer_bytes_max() as u64;
     // The responses of clients have a budget of their own.
-    let factor = PEAK_FACTOR * if settings.connection.is_duplex { 2 } else { 1 };
-    let setting = match settings.limits.when_full() {
+    let factor = PEAK_FACTOR * if connection.is_duplex { 2 } else { 1 };
+    let setting = match limits.when_full() {
         WhenFull::Wait => "`with_memory_budget` (RPCNET_SERVER_MEMORY_BUDGET)",
         WhenFull::Refuse => "`with_max_memory_for_messages` (RPCNET_SERVER_MAX_MEMORY_FOR_MESSAGES)",
     };
     let peak = budget.saturating_mul(factor);
     let [peak_mib, limit_mib, fitting_mib] = [peak, limit, limit / factor].map(|bytes| bytes / MIB);
     // A budget must hold two messages.
-    let messages = match 2 * settings.limits.message_bytes_max() as u64 > fitting_mib * MIB {
+    let messages = match 2 * limits.message_bytes_max() as u64 > fitting_mib * MIB {
         true => " and `with_max_message_size` to half of that",
         false => "",
     };
@@ -44,7 +50,16 @@ mod tests {
     use crate::{ServerConfig, ServerConfigBuilder};
 
     fn warning_for(config: ServerConfigBuilder, limit_mib: u64) -> Option<String> {
-        warning(config.build().expect("valid").settings(), limit_mib * MIB)
+        let config = config.build().expect("valid");
+        let limits = ServerLimits { usable_memory: Some(limit_mib * MIB), ..config.settings().limits.clone() };
+        warning(&limits, &config.settings().connection, limit_mib * MIB)
+    }
+
+    #[test]
+    fn default_budget_fits_a_large_container() {
+        for limit_mib in [1024, 4096, 65_536] {
+            assert_eq!(warning_for(ServerConfig::development().with_calls_to_clients(true), limit_mib), None);
+        }
     }
 
     #[test]

@@ -4,14 +4,14 @@
 //! `cfg(browser)` selects whole modules.
 
 #[cfg(not(browser))]
-pub(crate) mod cgroup;
-#[cfg(not(browser))]
 pub(crate) mod closed_port;
 #[cfg(not(browser))]
 pub(crate) mod datagrams;
 #[cfg(not(browser))]
 pub(crate) mod error_queue;
 mod latch;
+#[cfg(not(browser))]
+pub(crate) mod memory;
 #[cfg(not(browser))]
 pub(crate) mod port;
 pub(crate) mod random;

@@ -24,6 +24,8 @@ pub(crate) fn config() -> ServerConfigBuilder {
     let config = ServerConfig::development().with_io_threads(1);
     #[cfg(not(feature = "basic"))]
     let config = config.with_mutual_compression(true);
+    #[cfg(feature = "budget")]
+    let config = config.with_memory_budget(128 << 20);
     config
 }
 

@@ -26,7 +26,7 @@ const READ_CHUNKS: usize = 32;
 
 const REQUEST_BYTES: u32 = 3 << 20;
 
-/// These requests exceed a connection's share of the default budget.
+/// These requests exceed a connection's share of the server's budget of 128 MiB.
 const REQUESTS: usize = 26;
 
 /// The requests that fit into that share in any case.

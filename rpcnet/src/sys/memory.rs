@@ -1,9 +1,20 @@
-//! Reads the memory limit of this process's control group. Systems without these files have none.
+//! Reads how much memory this process may use. Only Linux has these files.
 
 use std::{fs, path::Path};
 
+/// Returns the memory of the machine or the limit of the control group in bytes, whichever is lower.
+pub(crate) fn usable() -> Option<u64> {
+    let machine = total_in(&fs::read_to_string("/proc/meminfo").ok()?)?;
+    Some(cgroup_limit().map_or(machine, |limit| limit.min(machine)))
+}
+
+fn total_in(meminfo: &str) -> Option<u64> {
+    let kib = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:")?.strip_suffix("kB"))?;
+    kib.trim().parse::<u64>().ok()?.checked_mul(1024)
+}
+
 /// Returns the lowest memory limit of this process's group and its ancestors, in bytes.
-pub(crate) fn memory_limit() -> Option<u64> {
+pub(crate) fn cgroup_limit() -> Option<u64> {
     limit_in(Path::new("/sys/fs/cgroup"), &fs::read_to_string("/proc/self/cgroup").ok()?)
 }
 
@@ -35,6 +46,12 @@ mod tests {
             fs::write(file, text).expect("writable");
         }
         limit_in(root.path(), groups)
+    }
+
+    #[test]
+    fn finds_the_memory_of_the_machine() {
+        assert_eq!(total_in("MemTotal:        2048 kB\nMemFree:          512 kB\n"), Some(2 << 20));
+        assert_eq!(total_in("MemFree:          512 kB\n"), None);
     }
 
     #[test]
