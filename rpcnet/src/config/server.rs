@@ -357,7 +357,7 @@ impl ServerConfigBuilder {
         /// unread data does not fit. A unary response that does not fit is discarded, and its call fails as
         /// `Overloaded`. Streams of responses wait. If the memory is exhausted and a client that uses little of it
         /// needs more, the server disconnects the client that uses the most, provided that it uses several times as
-        /// much. If requests alone fill a maximum, one response at a time may exceed it.
+        /// much. If requests fill a maximum, small and large responses each have a reserve of an eighth beyond it.
         pub fn with_max_memory_for_messages(bytes: usize) => limits.buffer_bytes_max = Some(bytes);
 
         /// Sets the maximum memory for the messages of one connection, in bytes (default: only its share of the

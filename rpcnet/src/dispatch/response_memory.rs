@@ -73,12 +73,8 @@ impl ResponseMemory {
         let is_for_start = rank != Rank::Running;
         let new = || Box::new(Reserved { memory: MemoryReservation::new(share, Until::Responded), is_for_start });
         let reserved = self.0.get_or_insert_with(new);
-        let bytes = match share.limits().when_full() {
-            // With less than the responses will take, a burst of them would exceed the budget, and be discarded.
-            WhenFull::Wait => memory_for_at_most(bytes),
-            // More than the response's size might never fit into the maximum that the user has set.
-            WhenFull::Refuse => bytes,
-        };
+        // With less than the responses will take, a burst of them would exceed the limit, and be discarded.
+        let bytes = memory_for_at_most(bytes);
         reserved.memory.poll_acquire(Use::of_response(bytes), bytes.max(1), rank, cx)
     }
 

@@ -33,9 +33,13 @@ use crate::common::{
 const LARGE: usize = 250_000;
 const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A server with memory for 32 large responses.
+/// Returns settings with memory for 32 large responses.
+fn small_memory() -> ServerConfigBuilder {
+    development().with_max_message_size(256 << 10).with_max_memory_for_messages(8 << 20)
+}
+
 async fn server() -> Server {
-    server_with(development().with_max_message_size(256 << 10).with_max_memory_for_messages(8 << 20)).await
+    server_with(small_memory()).await
 }
 
 async fn server_with(config: ServerConfigBuilder) -> Server {
@@ -91,18 +95,29 @@ async fn calls_wait_for_memory_once_the_server_expects_large_responses() {
 #[test]
 fn queued_requests_leave_memory_for_their_responses() {
     for connections in [1, 32] {
-        serve_queued_requests(connections);
+        serve_queued_requests(connections, LARGE, |config| config);
     }
+}
+
+#[test]
+fn queued_requests_leave_memory_for_their_responses_on_a_lane() {
+    serve_queued_requests(1, 60_000, |config| config.with_max_memory_per_connection(2 << 20));
 }
 
 /// Sends requests on `connections` connections before a handler can run, and checks that at least about a quarter of
 /// the requests succeed.
-fn serve_queued_requests(connections: usize) {
+fn serve_queued_requests(
+    connections: usize,
+    response_bytes: usize,
+    limit: fn(ServerConfigBuilder) -> ServerConfigBuilder,
+) {
     const CALLS: usize = 130;
     // Handlers run only while the test blocks on this runtime.
     let application = Builder::new_current_thread().enable_all().build().expect("a runtime");
     let callers = Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
-    let server = application.block_on(server());
+    let server = Server::builder(limit(small_memory()).build().expect("valid"));
+    let server = server.register("fetch", move |_| async move { Ok(vec![1_u8; response_bytes]) });
+    let server = application.block_on(server.start()).expect("a free port");
     let clients: Vec<_> = (0..connections).map(|_| callers.block_on(raw_client(&server))).collect();
     for client in &clients {
         // From now on, the server expects large responses.
@@ -121,8 +136,10 @@ fn serve_queued_requests(connections: usize) {
     let mut served = 0;
     for response in application.block_on(join_all(calls)) {
         match response.expect("no panic") {
-            Ok(response) => served += usize::from(response.len() == LARGE),
-            Err(error) => assert_eq!(error.kind(), ErrorKind::Overloaded, "{error}"),
+            Ok(response) => served += usize::from(response.len() == response_bytes),
+            Err(error) => {
+                assert_eq!((error.kind(), error.executed()), (ErrorKind::Overloaded, Executed::No), "{error}")
+            }
         }
     }
     assert!(served > 30, "there is memory for a quarter of the calls, and {served} were served");

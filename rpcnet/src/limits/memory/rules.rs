@@ -83,10 +83,6 @@ impl Totals {
         self.held
     }
 
-    fn has_response(&self) -> bool {
-        self[Use::Response] + self[Use::SmallResponse] > 0
-    }
-
     /// Returns the bytes that count towards the budget. A request can have both exemptions.
     pub(super) fn charged(&self) -> usize {
         self.held.saturating_sub(self[Use::Queued].max(self[Use::Forwarded]))
@@ -139,14 +135,12 @@ impl Standing<'_> {
 
     /// Returns whether a unary handler may start, whose response will probably have `bytes`.
     ///
-    /// Queued requests can fill a maximum, and are released only after their handlers have run. So the memory of a
-    /// connection, an address or the server holds a handler back only while it includes a response.
+    /// The floor also applies under a maximum, which the requests of the waiting handlers can fill.
     pub(super) fn lets_handler_start(&self, usage: Use, bytes: usize) -> bool {
         match self.limits.when_full {
             WhenFull::Wait => self.has_room(usage),
             WhenFull::Refuse => {
-                let responding = self.usage(|totals| if totals.has_response() { totals.charged() } else { 0 });
-                self.is_within_share(responding.with(bytes), Purpose::New)
+                self.is_within_share(self.charged().with(bytes), Purpose::New) || self.is_within_floor(usage)
             }
         }
     }

@@ -68,7 +68,7 @@ fn a_burst_in_its_own_window_does_not_make_a_connection_excessive() {
 }
 
 #[test]
-fn handlers_start_one_at_a_time_if_their_requests_fill_a_maximum() {
+fn handlers_start_in_turn_if_their_requests_fill_a_maximum() {
     for (count, addresses, connection_max) in [(1, 1, BUDGET), (1, 1, 2 * MESSAGE), (32, 1, BUDGET), (32, 32, BUDGET)] {
         let (mut ledger, connections) = ledger(count, addresses);
         ledger.limits = MemoryLimits { connection_max, when_full: WhenFull::Refuse, ..ledger.limits };
@@ -77,7 +77,8 @@ fn handlers_start_one_at_a_time_if_their_requests_fill_a_maximum() {
                 ask(&mut ledger, connection, Use::Request, MIB, Until::Processed);
             }
         }
-        let [first, second] = [connections[0], connections[connections.len() - 1]]
+        let _item_of_a_stream = ask(&mut ledger, connections[0], Use::Response, MIB / 2, Until::Transferred);
+        let [first, second] = [connections[0]; 2]
             .map(|connection| ask(&mut ledger, connection, Use::Response, MESSAGE, Until::Responded));
         assert_eq!([first, second].map(|id| ledger.bytes(id)), [MESSAGE, 0], "{count} connections");
         ledger.remove(first);
