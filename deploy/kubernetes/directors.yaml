@@ -87,7 +87,7 @@ spec:
             preStop: { sleep: { seconds: 3 } }
           resources:
             requests: { cpu: 250m, memory: 64Mi }
-            # Requests that wait for a worker can take 512 MiB beside the budget.
+            # At this limit, requests that wait for a worker can take 512 MiB beside the budget.
             limits: { memory: 1Gi }
           securityContext:
             allowPrivilegeEscalation: false

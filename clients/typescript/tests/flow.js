@@ -1,4 +1,4 @@
-// Heavy, honest traffic at the default settings. The first two tests mirror the flow cases of testing/conformance.
+// Heavy, honest traffic at the smallest default budget. The first two tests mirror the flow cases of testing/conformance.
 
 import { createTestClient } from "rpcnet/testing";
 

@@ -345,7 +345,8 @@ impl ServerConfigBuilder {
         /// 1 MB long in a request, and 8 MB in a `Vec<u64>`. Arguments count until their handler has finished, and an
         /// item of a stream until the handler requests the next one. If an item does not fit into 1.5 times the budget,
         /// the handler's stream ends with `Overloaded`. A value that needs more than 70% of the budget can never fit,
-        /// and the error is [`MessageTooLarge`](crate::ErrorKind::MessageTooLarge).
+        /// and the error is [`MessageTooLarge`](crate::ErrorKind::MessageTooLarge). For this limit, the default budget
+        /// does not grow with the machine's memory.
         pub fn with_memory_budget(bytes: usize) => limits.memory_budget = Some(bytes);
 
         /// Replaces the [budget](Self::with_memory_budget) with a maximum in bytes, beyond which calls are refused

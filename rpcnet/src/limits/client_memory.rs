@@ -2,10 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{
-    Charge, MemoryReservation, Resource, SMALL_MESSAGE_BYTES, Share, Until, Use, fair_share::LimitUsage,
-    fair_share::Purpose, out_of_memory,
-};
+use super::{Charge, MemoryReservation, Resource, SMALL_MESSAGE_BYTES, Share, Until, Use, out_of_memory};
 use crate::{
     ErrorKind, Executed, RpcError,
     call::{ByteBudget, ClientMemory, WindowMemory},
@@ -37,8 +34,7 @@ impl ClientMemory for Share {
 
     fn refuse(&self, bytes: usize) -> RpcError {
         // Other calls nearly always use some memory, so a request that needs almost the whole share never fits.
-        let alone = LimitUsage::default().with(bytes + bytes / 8);
-        if self.standing(|standing| standing.is_within_share(alone, Purpose::Existing)) {
+        if self.limits().permits_decoded(bytes + bytes / 8) {
             self.count_refusal();
             return out_of_memory(self);
         }
@@ -57,7 +53,7 @@ struct DecodedRequest(MemoryReservation);
 
 impl ByteBudget for DecodedRequest {
     fn resize(&mut self, bytes: usize) -> bool {
-        self.0.resize(Use::Decoded, bytes)
+        self.0.share().limits().permits_decoded(bytes) && self.0.resize(Use::Decoded, bytes)
     }
 }
 

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use super::memory::{MemoryLimits, WhenFull};
+use super::{
+    fair_share::{LimitUsage, Purpose},
+    memory::{MemoryLimits, WhenFull},
+};
 use crate::{
     codec::{DEPTH_DEFAULT, ResponseLimits},
     proto::MESSAGE_BYTES_DEFAULT,
@@ -111,6 +114,14 @@ impl ServerLimits {
         self.buffer_bytes_max.or(self.memory_budget).unwrap_or_else(|| self.default_buffer_bytes())
     }
 
+    /// Returns whether one request may decode to `bytes`. The machine's memory does not matter, so that a request is
+    /// too large either everywhere or nowhere, and its decoding takes a bounded time.
+    pub(super) fn permits_decoded(&self, bytes: usize) -> bool {
+        let budget = Self { usable_memory: None, ..*self }.buffer_bytes_max();
+        bytes <= self.buffer_bytes_per_connection_max()
+            && LimitUsage::default().with(bytes).is_fair(budget, self.message_bytes_max(), Purpose::Existing)
+    }
+
     fn default_buffer_bytes(&self) -> usize {
         let wanted = match (self.buffer_bytes_per_connection_max, self.usable_memory) {
             (Some(per_connection), _) => 2 * per_connection,
@@ -180,6 +191,13 @@ mod tests {
             ServerLimits { message_bytes_max: Some(64 * MIB), ..on_machine(4000) }.buffer_bytes_max(),
             1024 * MIB
         );
+    }
+
+    #[test]
+    fn only_a_chosen_budget_permits_larger_decoded_requests() {
+        assert!(on_machine(16_384).permits_decoded(100 * MIB));
+        assert!(!on_machine(16_384).permits_decoded(110 * MIB));
+        assert!(ServerLimits { memory_budget: Some(256 * MIB), ..on_machine(16_384) }.permits_decoded(110 * MIB));
     }
 
     #[test]

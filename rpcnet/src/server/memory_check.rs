@@ -55,6 +55,13 @@ mod tests {
         warning(&limits, &config.settings().connection, limit_mib * MIB)
     }
 
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn configuration_has_the_memory_of_the_machine() {
+        let config = ServerConfig::development().build().expect("valid");
+        assert_eq!(config.settings().limits.usable_memory, Some(memory::usable().expect("Linux has the file")));
+    }
+
     #[test]
     fn default_budget_fits_a_large_container() {
         for limit_mib in [1024, 4096, 65_536] {

@@ -301,7 +301,7 @@ const CONNECTION_AHEAD_PART: usize = 4;
 /// One stream may take the free room for data ahead divided by this number.
 const STREAM_AHEAD_PART: usize = 8;
 
-/// The exemption of forwarded requests, as a multiple of the budget. By default, it has the size of a client's queue.
+/// The exemption of forwarded requests, as a multiple of the budget. By default, a client's queue fits into it.
 const FORWARDED_BUDGETS: usize = 2;
 
 #[cfg(test)]
