@@ -89,7 +89,7 @@ fn module(input: &Input, service: &Service, parts: Parts) -> String {
         quote!(#![doc = #documentation])
     });
     let attributes = &input.attributes;
-    let lints = lints(input, parts);
+    let lints = lints(input, service, parts);
     let tokens = quote! {
         #(#attributes)*
         #documentation
@@ -145,11 +145,15 @@ fn precedence(input: &Input, service: &Service, parts: Parts) -> TokenStream {
 }
 
 /// Returns an `allow` attribute for the lints that generated code triggers.
-fn lints(input: &Input, parts: Parts) -> TokenStream {
+fn lints(input: &Input, service: &Service, parts: Parts) -> TokenStream {
     // The types that a macro defines stay private.
     let privacy = input.is_widened.then(|| [parse_quote!(private_bounds), parse_quote!(private_interfaces)]);
     let links = (parts.client && !parts.server).then(|| parse_quote!(rustdoc::broken_intra_doc_links));
-    input.forbidden.allow(privacy.into_iter().flatten().chain(links).collect())
+    // clippy counts the aliases around an error that may be replaced.
+    let client = service.expansion.client.to_string();
+    let has_aliases = parts.client && ["Sent <", "SentError <"].iter().any(|alias| client.contains(alias));
+    let complexity = has_aliases.then(|| parse_quote!(clippy::type_complexity));
+    input.forbidden.allow(privacy.into_iter().flatten().chain(links).chain(complexity).collect())
 }
 
 fn marker(input: &Input) -> String {

@@ -5,7 +5,7 @@ use quote::{ToTokens, format_ident, quote, quote_spanned};
 use syn::spanned::Spanned;
 
 use super::returned::ReturnType;
-use super::sent::{Place, Replaceable};
+use super::sent::Place;
 use super::{Context, Reader, allows_for_users, lending};
 use crate::borrowed;
 use crate::model::{Argument, Method, Output, Shape};
@@ -39,11 +39,6 @@ pub(super) fn expand(context: &Context<'_>, method: &Method, style: Style) -> To
     // clippy reports this lint in the trait, and would report it here too, despite the spans.
     let many =
         (method.original.sig.inputs.len() > MANY_ARGUMENTS).then(|| quote!(#[allow(clippy::too_many_arguments)]));
-    // In a file, clippy counts the aliases around a replaceable error as if the user had written them.
-    let is_wrapped =
-        || Replaceable::response(context, method).or_else(|| Replaceable::start(context, method)).is_some();
-    let complex = (matches!(context.reader, Reader::Reviewer(_)) && is_wrapped())
-        .then(|| quote!(#[allow(clippy::type_complexity)]));
     let mut generics = Vec::from_iter(method.borrows().then(|| quote!('a)));
     let mut last = None;
     if let Some(requests) = &method.requests {
@@ -71,7 +66,6 @@ pub(super) fn expand(context: &Context<'_>, method: &Method, style: Style) -> To
         #(#deprecated)*
         #(#allows)*
         #many
-        #complex
         #visibility fn #ident #generics(
             #receiver,
             #(#parameters,)*

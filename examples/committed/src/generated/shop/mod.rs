@@ -10,6 +10,7 @@
     unused_imports,
     clippy::module_inception,
     clippy::wildcard_imports,
+    clippy::type_complexity,
 )]
 
 pub mod types;

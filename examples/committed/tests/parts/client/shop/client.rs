@@ -17,7 +17,6 @@ rpc::connect! {
 
 impl<C: rpc::Channel> __ShopClient::ShopClient<C> {
     /// Returns the amount in stock.
-    #[allow(clippy::type_complexity)]
     pub fn count(
         &self,
         name: String,
@@ -61,7 +60,6 @@ impl<C: rpc::Channel> __ShopClient::ShopClient<C> {
         self.caller.client_streaming::<__Shop::deliver, _, _>((from,), items)
     }
     /// Returns the amount in stock for each name.
-    #[allow(clippy::type_complexity)]
     pub fn ask<S: rpc::Requests<String>>(
         &self,
         names: S,
@@ -82,7 +80,6 @@ impl<C: rpc::Channel> __ShopClient::ShopClient<C> {
     /// Returns whether the shop is open.
     #[deprecated = "always open"]
     #[allow(deprecated)]
-    #[allow(clippy::type_complexity)]
     pub fn open(
         &self,
     ) -> impl rpc::Future<

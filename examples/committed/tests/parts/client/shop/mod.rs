@@ -11,6 +11,7 @@
     clippy::module_inception,
     clippy::wildcard_imports,
     rustdoc::broken_intra_doc_links,
+    clippy::type_complexity,
 )]
 
 pub mod client;
