@@ -35,7 +35,7 @@ pub(super) async fn run(plan: &Plan, index: usize, client: Client) -> Vec<String
     join_all(tasks).await.into_iter().filter_map(|task| task.expect("no panic")).collect()
 }
 
-async fn make(call: Call, client: &StoreClient<Client>, readers: &Readers) -> Result<(), String> {
+pub(super) async fn make(call: Call, client: &StoreClient<Client>, readers: &Readers) -> Result<(), String> {
     let text = |error: CallError<String>| error.to_string();
     match call.burst.kind {
         Kind::Put => client.put(call, call.item(0)).await.map_err(text),

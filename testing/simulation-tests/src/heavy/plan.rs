@@ -16,7 +16,7 @@ pub struct Plan {
     pub(super) clients: usize,
     pub(super) addresses: usize,
     pub(super) bursts: Vec<Burst>,
-    /// The link that the clients share to call the server, if it has a limit.
+    /// The speed that the links of all addresses have together, if it has a limit.
     pub(super) link: Option<Speed>,
 }
 
@@ -26,6 +26,8 @@ pub(super) enum Route {
     Director,
     /// The server calls its clients.
     Reverse,
+    /// Two servers have half of the clients each, and copy requests to each other.
+    Cycle,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +50,10 @@ pub(super) struct Burst {
     pub(super) reader: Reader,
     /// The time until which handlers hold back their responses, which they then all send at once.
     pub(super) broadcast: Duration,
+    /// The time for which a stream stays open after its last item.
+    pub(super) idle: Duration,
+    /// The number of times that handlers of `Put` pass the request on to the other server.
+    pub(super) copies: u8,
 }
 
 /// The method that a call uses.
@@ -92,7 +98,34 @@ impl Plan {
         let bytes = scale.budget() * VOLUME_BUDGETS / count;
         let bursts = (0..count).map(|_| Burst::new(&mut random, scale, clients, bytes).within_limits_of(route));
         let bursts = bursts.collect();
-        Self { seed, route, scale, clients, addresses, bursts, link: None }
+        let plan = Self { seed, route, scale, clients, addresses, bursts, link: None };
+        match (random.random_range(0..4), route) {
+            (0, _) => plan.with_idle_streams(&mut random),
+            (1, Route::Direct | Route::Director) => {
+                let seconds = spread(&mut random, TRANSFER_SECONDS) as u64;
+                let bits_per_second = 8 * (scale.budget() * VOLUME_BUDGETS) as u64 / seconds;
+                plan.with_link(bits_per_second.max(clients as u64 * HANDSHAKE_BITS_PER_SECOND))
+            }
+            (2, Route::Direct) => plan.with_cycle(&mut random),
+            _ => plan,
+        }
+    }
+
+    /// Adds streams that send a little more than their first credit, and then stay idle.
+    fn with_idle_streams(mut self, random: &mut SmallRng) -> Self {
+        let kind = pick(random, &[Kind::Download, Kind::Upload]);
+        let items = spread(random, 5..=25);
+        self.bursts.push(Burst { calls: IDLE_STREAMS, items, idle: IDLE_TIME, ..Burst::single(kind, 4096) });
+        self
+    }
+
+    /// Adds requests that fill the budgets of two servers, whose handlers pass them back and forth.
+    fn with_cycle(mut self, random: &mut SmallRng) -> Self {
+        let largest = self.scale.message_bytes_max() - ENVELOPE_BYTES;
+        let item_bytes = spread(random, largest / 8..=largest);
+        let calls = self.scale.budget() * VOLUME_BUDGETS / item_bytes;
+        self.bursts.push(Burst { calls, copies: random.random_range(1..=3), ..Burst::single(Kind::Put, item_bytes) });
+        Self { route: Route::Cycle, ..self }
     }
 
     /// Returns the bytes that may wait in the windows of lanes beyond the budget, because these windows are not scaled.
@@ -102,33 +135,41 @@ impl Plan {
         if self.scale == Scale::Small { bytes } else { 0 }
     }
 
+    /// Returns a plan with one burst, whose clients have several addresses.
+    fn of_burst(route: Route, clients: usize, burst: Burst) -> Self {
+        let addresses = clients.min(ADDRESSES_MAX);
+        Self { seed: 0, route, scale: Scale::Small, clients, addresses, bursts: vec![burst], link: None }
+    }
+
+    /// Returns a plan in which the messages of 40 clients on slow links fill the budget.
+    pub fn slow_clients(kind: Kind) -> Self {
+        Self::of_burst(Route::Direct, 40, Burst { calls: 40, ..Burst::single(kind, 220_000) }).with_link(4_000_000)
+    }
+
+    /// Returns a plan in which the requests of many clients fill two servers, which pass each one on three times.
+    pub fn copies_in_a_cycle() -> Self {
+        Self::of_burst(Route::Cycle, 100, Burst { calls: 100, copies: 3, ..Burst::single(Kind::Put, 250_000) })
+    }
+
+    /// Returns a plan in which a director's worker has three budgets of responses ready at once, for a slower caller.
+    pub fn results_through_a_director() -> Self {
+        let burst = Burst { calls: 100, broadcast: Duration::from_secs(2), ..Burst::single(Kind::Get, 250_000) };
+        Self::of_burst(Route::Director, 1, burst).with_link(20_000_000)
+    }
+
     /// Returns a plan in which one client sends a large item to each of many echoes, and reads the last one first.
     pub fn echoes_in_reverse_order() -> Self {
         let scale = Scale::Small;
-        let burst = Burst {
-            start: Duration::ZERO,
-            calls: 100,
-            kind: Kind::Chat,
-            items: 1,
-            item_bytes: scale.message_bytes_max() - ENVELOPE_BYTES,
-            reader: Reader::InReverseOrder,
-            broadcast: Duration::ZERO,
-        };
+        let item_bytes = scale.message_bytes_max() - ENVELOPE_BYTES;
+        let burst = Burst { calls: 100, reader: Reader::InReverseOrder, ..Burst::single(Kind::Chat, item_bytes) };
         Self { seed: 0, route: Route::Direct, scale, clients: 1, addresses: 1, bursts: vec![burst], link: None }
     }
 
     /// Returns a plan in which a caller writes before it reads, while paused downloads have all room ahead of readers.
     pub fn writer_in_a_passing_shortage() -> Self {
         let scale = Scale::Small;
-        let downloads = Burst {
-            start: Duration::ZERO,
-            calls: 30,
-            kind: Kind::Download,
-            items: 130,
-            item_bytes: 10_000,
-            reader: Reader::Paused(0, Duration::from_secs(10)),
-            broadcast: Duration::ZERO,
-        };
+        let reader = Reader::Paused(0, Duration::from_secs(10));
+        let downloads = Burst { calls: 30, items: 130, reader, ..Burst::single(Kind::Download, 10_000) };
         let start = Duration::from_secs(5);
         let writer = Burst { start, calls: 1, kind: Kind::Chat, items: 170, reader: Reader::WritesFirst, ..downloads };
         Self {
@@ -145,15 +186,7 @@ impl Plan {
     /// Returns a plan in which three budgets of responses on lanes are ready `delay` after their calls. The server
     /// has seen one earlier response, of `earlier_bytes`.
     pub fn broadcast_on_lanes(clients: usize, delay: Duration, earlier_bytes: usize) -> Self {
-        let earlier = Burst {
-            start: Duration::ZERO,
-            calls: 1,
-            kind: Kind::Get,
-            items: 1,
-            item_bytes: earlier_bytes,
-            reader: Reader::Fast,
-            broadcast: Duration::ZERO,
-        };
+        let earlier = Burst::single(Kind::Get, earlier_bytes);
         let start = Duration::from_secs(2);
         let bursts =
             vec![Burst { start, calls: 400, item_bytes: 60_000, broadcast: start + delay, ..earlier }, earlier];
@@ -163,20 +196,13 @@ impl Plan {
     /// Returns a plan in which each of ten clients transfers 5 KB/s, while their messages fill the budget twice.
     pub fn burst_on_a_very_slow_link(kind: Kind, item_bytes: usize) -> Self {
         let scale = Scale::Small;
-        let burst = Burst {
-            start: Duration::from_secs(2),
-            calls: 2 * scale.budget() / item_bytes,
-            kind,
-            items: 1,
-            item_bytes,
-            reader: Reader::Fast,
-            broadcast: Duration::ZERO,
-        };
-        let bursts = vec![burst, Burst { start: Duration::ZERO, calls: 1, ..burst }];
+        let earlier = Burst::single(kind, item_bytes);
+        let burst = Burst { start: Duration::from_secs(2), calls: 2 * scale.budget() / item_bytes, ..earlier };
+        let bursts = vec![burst, earlier];
         Self { seed: 0, route: Route::Direct, scale, clients: 10, addresses: 1, bursts, link: None }.with_link(400_000)
     }
 
-    /// Lets the clients call the server through one slow link.
+    /// Lets the clients call the server through a slow link for each address.
     pub fn with_link(self, bits_per_second: u64) -> Self {
         Self { link: Some(Speed { bits_per_second, round_trip: Duration::from_millis(40) }), ..self }
     }
@@ -196,6 +222,12 @@ impl Scale {
 }
 
 impl Burst {
+    /// Returns one call with one item, which starts first and is read at once.
+    pub(super) fn single(kind: Kind, item_bytes: usize) -> Self {
+        let [start, broadcast, idle] = [Duration::ZERO; 3];
+        Self { start, calls: 1, kind, items: 1, item_bytes, reader: Reader::Fast, broadcast, idle, copies: 0 }
+    }
+
     /// Generates calls that carry up to `bytes` together.
     fn new(random: &mut SmallRng, scale: Scale, clients: usize, bytes: usize) -> Self {
         let kind = pick(random, &[Kind::Put, Kind::Get, Kind::Exchange, Kind::Download, Kind::Upload, Kind::Chat]);
@@ -221,12 +253,12 @@ impl Burst {
         let start = Duration::from_millis(random.random_range(0..3000));
         let is_broadcast = matches!(kind, Kind::Get | Kind::Download) && random.random();
         let broadcast = if is_broadcast { start + Duration::from_secs(5) } else { Duration::ZERO };
-        Self { start, calls, kind, items, item_bytes, reader, broadcast }
+        Self { start, calls, items, reader, broadcast, ..Self::single(kind, item_bytes) }
     }
 
-    /// Unary responses have no credit, so a server that receives them cannot make them wait. They must fit its budget.
+    /// A server cannot make the unary responses of its clients wait. They must fit its budget.
     fn within_limits_of(self, route: Route) -> Self {
-        let cannot_wait = route != Route::Direct && self.kind == Kind::Get;
+        let cannot_wait = route == Route::Reverse && self.kind == Kind::Get;
         if cannot_wait { Self { calls: self.calls.div_ceil(VOLUME_BUDGETS), ..self } } else { self }
     }
 }
@@ -260,6 +292,16 @@ const CALLS_MAX: usize = 1000;
 
 /// The calls of all bursts stay below the default limit of a connection's streams, so that they can be read in order.
 const CALLS_PER_CLIENT_MAX: usize = 300;
+
+/// Together with the other calls, they stay below the limit of a connection's streams.
+const IDLE_STREAMS: usize = 100;
+const IDLE_TIME: Duration = Duration::from_secs(20);
+
+/// The time in which slow links carry the data of all calls.
+const TRANSFER_SECONDS: RangeInclusive<usize> = 20..=200;
+
+/// The rate that each client needs, so that all can connect at once.
+const HANDSHAKE_BITS_PER_SECOND: u64 = 100_000;
 
 const MESSAGES_MAX: usize = 30_000;
 

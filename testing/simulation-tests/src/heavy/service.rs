@@ -3,7 +3,7 @@
 use std::{
     collections::HashMap,
     pin::pin,
-    sync::{Arc, LazyLock},
+    sync::{Arc, LazyLock, OnceLock},
     time::Duration,
 };
 
@@ -49,8 +49,16 @@ impl Call {
         DATA.slice(start..start + self.burst.item_bytes)
     }
 
+    /// Waits until the handler may respond.
+    async fn broadcast(self) {
+        if !self.burst.broadcast.is_zero() {
+            until(self.burst.broadcast).await;
+        }
+    }
+
     pub(super) fn items(self) -> impl Stream<Item = Bytes> {
-        stream::iter(0..self.burst.items).map(move |index| self.item(index))
+        let idle = stream::iter(Some(self.burst.idle).filter(|idle| !idle.is_zero())).then(sleep);
+        stream::iter(0..self.burst.items).map(move |index| self.item(index)).chain(idle.filter_map(async |()| None))
     }
 }
 
@@ -61,6 +69,8 @@ pub(super) struct Readers {
     pools: Arc<Mutex<HashMap<usize, Arc<Semaphore>>>>,
     /// The number of calls that were read, for each group.
     turns: Arc<Mutex<HashMap<Group, watch::Sender<usize>>>>,
+    /// The server to which requests are copied.
+    pub(super) replica: Arc<OnceLock<StoreClient>>,
 }
 
 impl Readers {
@@ -110,20 +120,22 @@ async fn check<E: ToString>(call: Call, items: impl Stream<Item = Result<Bytes, 
     Ok(())
 }
 
-/// Waits until the simulation has run for `time`.
+/// Waits until the heavy clients have run for `time`.
 pub(super) async fn until(time: Duration) {
-    if let Some(left) = time.checked_sub(turmoil::elapsed()) {
+    if let Some(left) = (QUIET + time).checked_sub(turmoil::elapsed()) {
         sleep(left).await;
     }
 }
 
 impl Store for Readers {
     async fn put(&self, call: Call, item: Bytes) -> Result<(), String> {
-        self.read_one(call, item).await
+        let Some(copies) = call.burst.copies.checked_sub(1) else { return self.read_one(call, item).await };
+        let copy = Call { burst: Burst { copies, ..call.burst }, ..call };
+        self.replica.get().ok_or("no replica")?.put(copy, item).await.map_err(|error| error.to_string())
     }
 
     async fn get(&self, call: Call) -> Result<Bytes, String> {
-        until(call.burst.broadcast).await;
+        call.broadcast().await;
         Ok(call.item(0))
     }
 
@@ -133,7 +145,7 @@ impl Store for Readers {
     }
 
     async fn download(&self, call: Call) -> Result<impl Stream<Item = Result<Bytes, String>>, String> {
-        Ok(stream::once(until(call.burst.broadcast)).flat_map(move |()| call.items()).map(Ok))
+        Ok(stream::once(call.broadcast()).flat_map(move |()| call.items()).map(Ok))
     }
 
     async fn upload(&self, call: Call, items: Streaming<Bytes>) -> Result<(), String> {
@@ -144,6 +156,9 @@ impl Store for Readers {
         Ok(items.map(|item| item.map_err(|error| error.to_string())))
     }
 }
+
+/// The time for which the light client is alone.
+pub(super) const QUIET: Duration = Duration::from_secs(3);
 
 /// The permits of a pool.
 const POOL: usize = 4;

@@ -16,15 +16,17 @@ use turmoil::{Builder, Result};
 
 use super::{
     Plan, callers,
+    light::{self, Rounds},
     plan::{Route, Scale},
-    service::{Readers, StoreServer},
+    service::{Readers, StoreClient, StoreServer},
 };
 use crate::{
     BuildSeeded, Report,
     link::{Condition, relay},
 };
 
-/// Runs a plan, and reports each failed or hung call, and a server that has used too much memory.
+/// Runs a plan. Reports each failed or hung call, a server that has used too much memory, and a delayed light client.
+#[expect(clippy::print_stdout, reason = "`--nocapture` shows the figures of each plan")]
 pub fn run(plan: &Plan) -> Report {
     let mut sim = Builder::new()
         .simulation_duration(2 * callers::PATIENCE)
@@ -34,7 +36,8 @@ pub fn run(plan: &Plan) -> Report {
         .udp_capacity(PACKETS_MAX)
         .build_seeded(plan.seed);
     let identity = Identity::self_signed([SERVER]).expect("a valid name");
-    let world = Rc::new(World { plan: plan.clone(), identity, errors: RefCell::default(), peak: Cell::default() });
+    let (errors, peak, rounds) = Default::default();
+    let world = Rc::new(World { plan: plan.clone(), identity, errors, peak, rounds });
     let shared = || Rc::clone(&world);
     if plan.route == Route::Reverse {
         sim.client(SERVER, shared().call_clients());
@@ -42,21 +45,29 @@ pub fn run(plan: &Plan) -> Report {
         let world = shared();
         sim.host(SERVER, move || Rc::clone(&world).serve());
     }
-    if plan.route == Route::Director {
+    if matches!(plan.route, Route::Director | Route::Cycle) {
         let world = shared();
-        sim.host(WORKER, move || Rc::clone(&world).work());
-    }
-    if let Some(speed) = plan.link {
-        sim.host(LINK, move || async move {
-            Ok(relay(PORT, (turmoil::lookup(SERVER), PORT).into(), speed, Condition::new(None)).await?)
-        });
+        sim.host(WORKER, move || Rc::clone(&world).work(SERVER));
     }
     for address in 0..plan.addresses {
+        if let Some(mut speed) = plan.link {
+            speed.bits_per_second /= plan.addresses as u64;
+            sim.host(link_of(address), move || async move {
+                Ok(relay(PORT, (turmoil::lookup(SERVER), PORT).into(), speed, Condition::new(None)).await?)
+            });
+        }
         let (name, world) = (format!("client-{address}"), shared());
         match plan.route {
-            Route::Reverse => sim.host(name, move || Rc::clone(&world).serve_as_clients(address)),
+            Route::Reverse => {
+                sim.host(name, move || Rc::clone(&world).serve_as_clients(world.clients_at(address).count()))
+            }
             _ => sim.client(name, world.call_server(address)),
         }
+    }
+    let light = shared();
+    match plan.route {
+        Route::Reverse => sim.host(LIGHT, move || Rc::clone(&light).serve_as_clients(1)),
+        _ => sim.host(LIGHT, move || Rc::clone(&light).call_server_lightly()),
     }
     let failure = sim.run().err().map(|error| format!("a host has failed: {error}"));
     let errors = world.errors.take().into_iter().map(|(error, calls)| format!("{calls} calls of {error}"));
@@ -65,6 +76,15 @@ pub fn run(plan: &Plan) -> Report {
     if budgets > BUDGETS_MAX {
         violations.push(format!("a server has used {budgets:.2} times its budget"));
     }
+    let Rounds { alone, beside } = world.rounds.get();
+    let slowdown = beside.div_duration_f64(alone);
+    if alone.is_zero() || slowdown > SLOWDOWN_MAX {
+        violations.push(format!("a round of the light client takes {alone:?} alone, and {beside:?} beside the others"));
+    }
+    println!(
+        "seed {}, {:?}: {budgets:.2} budgets; the light client takes {slowdown:.2} times as long",
+        plan.seed, plan.route
+    );
     if !violations.is_empty() {
         violations.push(format!("{plan:?}"));
     }
@@ -79,26 +99,46 @@ struct World {
     errors: RefCell<BTreeMap<String, usize>>,
     /// The most memory that a server has used.
     peak: Cell<usize>,
+    rounds: Cell<Rounds>,
 }
 
 impl World {
     async fn serve(self: Rc<Self>) -> Result {
-        if self.plan.route == Route::Direct {
-            return self.work().await;
+        if self.plan.route != Route::Director {
+            return self.work(WORKER).await;
         }
         let workers = StaticWorkers::from_iter([(turmoil::lookup(WORKER), PORT).into()]);
         let director = StoreServer::forward(ClusterClient::new(workers, self.client_config()?).channel(""));
         self.watch(&[Server::builder(self.listening().build()?).service(director).start().await?]).await
     }
 
-    async fn work(self: Rc<Self>) -> Result {
-        let server = Server::builder(self.listening().build()?).service(StoreServer::new(Readers::default()));
-        self.watch(&[server.start().await?]).await
+    /// Runs the handlers. In a cycle, they copy requests to the host `replica`.
+    async fn work(self: Rc<Self>, replica: &str) -> Result {
+        let readers = Readers::default();
+        let server = Server::builder(self.listening().build()?).service(StoreServer::new(readers.clone()));
+        let server = server.start().await?;
+        if self.plan.route == Route::Cycle {
+            let client = StoreClient::connect(format!("{replica}:{PORT}"), self.client_config()?).await?;
+            readers.replica.get_or_init(|| client.with_timeout(callers::PATIENCE));
+        }
+        self.watch(&[server]).await
+    }
+
+    async fn call_server_lightly(self: Rc<Self>) -> Result {
+        self.call_lightly(Client::connect(format!("{SERVER}:{PORT}"), self.client_config()?).await?).await
+    }
+
+    async fn call_lightly(&self, client: Client) -> Result {
+        Err(light::run(&self.plan, client, &self.rounds).await.into())
     }
 
     async fn call_server(self: Rc<Self>, address: usize) -> Result {
-        let host = if self.plan.link.is_some() { LINK } else { SERVER };
         try_join_all(self.clients_at(address).map(async |index| -> Result {
+            let host = match self.plan.link {
+                Some(_) => &link_of(address),
+                None if self.plan.route == Route::Cycle && index % 2 == 1 => WORKER,
+                None => SERVER,
+            };
             let client = Client::connect(format!("{host}:{PORT}"), self.client_config()?).await?;
             self.call(index, client).await;
             Ok(())
@@ -110,28 +150,33 @@ impl World {
     async fn call_clients(self: Rc<Self>) -> Result {
         let servers = [Server::builder(self.listening().with_calls_to_clients(true).build()?).start().await?];
         let calls = async {
-            while servers[0].peers().len() < self.plan.clients {
+            while servers[0].peers().len() <= self.plan.clients {
                 sleep(LATENCY).await;
             }
             let mut peers = servers[0].peers();
             peers.sort_by_key(|peer| peer.client.peer_addr());
-            join_all(peers.into_iter().enumerate().map(|(index, peer)| self.call(index, peer.client))).await;
+            // The light client's host has the last address.
+            let light = peers.pop().expect("all have connected").client;
+            let heavy = join_all(peers.into_iter().enumerate().map(|(index, peer)| self.call(index, peer.client)));
+            tokio::select! {
+                _ = heavy => Ok(()),
+                failure = self.call_lightly(light) => failure,
+            }
         };
         tokio::select! {
-            () = calls => Ok(()),
+            result = calls => result,
             result = self.watch(&servers) => result,
         }
     }
 
-    async fn serve_as_clients(self: Rc<Self>, address: usize) -> Result {
+    async fn serve_as_clients(self: Rc<Self>, count: usize) -> Result {
         let start = async |_| -> Result<_> {
             let server = Server::builder(self.scaled(ServerConfig::without_port()).build()?);
             let server = server.service(StoreServer::new(Readers::default())).start().await?;
             let connection = server.connect(format!("{SERVER}:{PORT}"), self.client_config()?).await?;
             Ok((server, connection))
         };
-        let (servers, _connections): (Vec<_>, Vec<_>) =
-            try_join_all(self.clients_at(address).map(start)).await?.into_iter().unzip();
+        let (servers, _connections): (Vec<_>, Vec<_>) = try_join_all((0..count).map(start)).await?.into_iter().unzip();
         self.watch(&servers).await
     }
 
@@ -175,9 +220,14 @@ impl World {
     }
 }
 
+/// Returns the host through which the clients of an address reach the server.
+fn link_of(address: usize) -> String {
+    format!("link-{address}")
+}
+
 const SERVER: &str = "server";
 const WORKER: &str = "worker";
-const LINK: &str = "link";
+const LIGHT: &str = "light";
 const PORT: u16 = 7443;
 
 /// The delay of a packet, which is also the step of the simulation.
@@ -186,5 +236,8 @@ const LATENCY: Duration = Duration::from_millis(10);
 /// The packets that a socket can receive in one step.
 const PACKETS_MAX: usize = 16_384;
 
-/// The most memory that a server may use, as a multiple of its budget. Each use of memory has a floor beyond it.
+/// The most memory that a server may use, as a multiple of its budget. The reserve lies beyond the budget.
 const BUDGETS_MAX: f64 = 1.5;
+
+/// The longest round of the light client, as a multiple of its round alone.
+const SLOWDOWN_MAX: f64 = 2.0;

@@ -87,6 +87,26 @@ fn heavy_honest_traffic_only_waits() {
 }
 
 #[test]
+fn downloads_of_slow_clients_do_not_delay_a_light_one() {
+    check([0], |_| heavy::run(&heavy::Plan::slow_clients(heavy::Kind::Get)));
+}
+
+#[test]
+fn uploads_of_slow_clients_do_not_delay_a_light_one() {
+    check([0], |_| heavy::run(&heavy::Plan::slow_clients(heavy::Kind::Put)));
+}
+
+#[test]
+fn full_servers_that_call_each_other_complete_their_calls() {
+    check([0], |_| heavy::run(&heavy::Plan::copies_in_a_cycle()));
+}
+
+#[test]
+fn results_of_a_worker_wait_for_the_memory_of_its_director() {
+    check([0], |_| heavy::run(&heavy::Plan::results_through_a_director()));
+}
+
+#[test]
 fn requests_of_handlers_whose_responses_are_not_read_block_no_other_call() {
     check([0], |_| heavy::run(&heavy::Plan::echoes_in_reverse_order()));
 }
