@@ -193,6 +193,7 @@ where
     let mut admitted = admitted.or_else(|| connection.try_admit(&Waiter::unary(call))).ok_or_else(refusal)?;
     let permit = admitted.take_for_call(connection).ok_or_else(refusal)?;
     let attempt = attempts.begin(picked, true);
+    call.set_late();
     call.timeline().end_attempt();
     match connection.send(permit, call, request, attempts.instant, None).await {
         Ok(mut sent) => {

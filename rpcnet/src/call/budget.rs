@@ -14,7 +14,18 @@ pub(crate) trait ByteBudget: fmt::Debug + Send + Sync {
 /// The memory behind the credit that a stream's receiver grants.
 pub(crate) trait WindowMemory: fmt::Debug + Send + Sync {
     /// Returns a window of up to `wanted` bytes. Reserves it, but at least the bytes that are `promised` already.
-    fn resize(&mut self, promised: usize, wanted: usize) -> usize;
+    fn resize(&mut self, promised: usize, wanted: usize, reader: Reader) -> usize;
+
+    /// Returns whether windows should grow slowly, and their senders return what they do not use.
+    fn is_scarce(&self) -> bool;
+}
+
+/// The knowledge of a stream's reader when its window changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reader {
+    /// It takes the data as fast as it arrives, so a small window would delay it.
+    KeepsUp,
+    Unknown,
 }
 
 /// The memory of a streaming call's responses, from their production until their delivery.

@@ -11,7 +11,7 @@ use std::{
     ptr,
     sync::{
         Arc, OnceLock, Weak,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU8, Ordering},
     },
     task,
     time::Duration,
@@ -22,11 +22,13 @@ use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 
 use super::{
-    ClientMemory, ConnectionData, Extensions, HttpRequest, Metadata, PeerIdentity, User, cause::Cause, debug_fields,
+    ClientMemory, ConnectionData, Extensions, HttpRequest, Metadata, PeerIdentity, User, announcement::Announcement,
+    cause::Cause, debug_fields,
 };
 use crate::{
     RpcError,
     lifecycle::Lifecycle,
+    proto::Pacing,
     slots::WeakSlot,
     sys::{
         Latch,
@@ -95,6 +97,12 @@ struct Inner {
     cancel_waker: AtomicWaker,
     /// Whether the call is forwarded, and no worker is known to have started it.
     awaits_worker: AtomicBool,
+    /// The number of handlers that wait for this call.
+    depth: AtomicU8,
+    /// Empty unless the call comes from a director that knows its caller's responses, or is forwarded.
+    expects_small_response: OnceLock<bool>,
+    /// Empty unless the call is forwarded, and its worker holds a response back.
+    announcement: OnceLock<Box<Announcement>>,
     /// Empty while the handler waits for its first poll.
     start: OnceLock<Start>,
     slot: OnceLock<WeakSlot>,
@@ -185,6 +193,8 @@ impl Inner {
         }
         *self.cancelled.get_mut() = false;
         *self.awaits_worker.get_mut() = false;
+        self.expects_small_response.take();
+        self.announcement.take();
         self.start.take();
         self.slot.take();
         self.own_user.take();
@@ -438,6 +448,9 @@ impl Context {
             awaits_worker: AtomicBool::new(false),
             expects_resumption: AtomicBool::new(false),
             cancel_waker: AtomicWaker::new(),
+            depth: AtomicU8::new(0),
+            expects_small_response: OnceLock::new(),
+            announcement: OnceLock::new(),
             start: OnceLock::new(),
             slot: OnceLock::new(),
             own_user: OnceLock::new(),
@@ -517,6 +530,52 @@ impl Context {
 
     pub(crate) fn set_awaits_worker(&self, awaits_worker: bool) {
         self.inner.awaits_worker.store(awaits_worker, Ordering::Release);
+    }
+
+    /// Returns the number of handlers that wait for this call.
+    pub(crate) fn depth(&self) -> u8 {
+        self.inner.depth.load(Ordering::Relaxed)
+    }
+
+    /// Returns the depth of a call that the current task makes.
+    #[inline]
+    pub(crate) fn depth_of_call() -> u8 {
+        // This fails if the thread is exiting.
+        let depth = CURRENT.try_with(|current| Some(current.borrow().as_ref()?.depth().saturating_add(1)));
+        depth.ok().flatten().unwrap_or(0)
+    }
+
+    /// Returns the context of the current forwarded call, if a large response must wait for memory here.
+    pub(crate) fn pacing_responses() -> Option<Self> {
+        Self::client_memory()?.upgrade()?.paces_responses().then(Self::current)?
+    }
+
+    /// Returns whether the original caller usually gets small responses, if its connection does not tell.
+    pub(crate) fn expects_small_response(&self) -> Option<bool> {
+        self.inner.expects_small_response.get().copied()
+    }
+
+    pub(crate) fn expect_small_response(&self, is_expected: bool) {
+        self.inner.expects_small_response.get_or_init(|| is_expected);
+    }
+
+    /// Returns the field with which the current call is forwarded, if its response is paced.
+    pub(crate) fn pacing(&self) -> Pacing {
+        Pacing { expects_small_response: self.expects_small_response() == Some(true) }
+    }
+
+    /// Waits until the server has memory for a worker's response of `bytes`.
+    pub(crate) async fn accept_response(&self, bytes: usize) {
+        let announcement = self.inner.announcement.get_or_init(Box::default);
+        announcement.add(bytes.max(1));
+        self.inner.cancel_waker.wake();
+        announcement.accepted.wait().await;
+    }
+
+    /// Returns the response that waits in [`Context::accept_response`]. Shares the waker of [`Context::poll_cancelled`].
+    pub(crate) fn poll_announcement(&self, cx: &task::Context<'_>) -> Option<&Announcement> {
+        self.inner.cancel_waker.register(cx.waker());
+        self.inner.announcement.get().map(Box::as_ref).filter(|announcement| announcement.bytes() > 0)
     }
 
     /// Records that the caller is told that the workers lack this method.
@@ -662,6 +721,7 @@ impl ReusableContext {
         deadline: Option<Instant>,
         is_cancellable: bool,
         metadata: Metadata,
+        depth: u8,
     ) {
         // Only metrics need `now`, so it is not stored if they are disabled.
         #[cfg(not(feature = "metrics"))]
@@ -678,8 +738,9 @@ impl ReusableContext {
                 self.context = Some(Context::new(method, deadline, is_cancellable, self.origin.clone(), metadata));
             }
         }
-        #[cfg(feature = "metrics")]
         if let Some(context) = &self.context {
+            context.inner.depth.store(depth, Ordering::Relaxed);
+            #[cfg(feature = "metrics")]
             context.inner.is_queued.store(false, Ordering::Relaxed);
         }
     }

@@ -25,6 +25,9 @@ pub(crate) trait ClientMemory: Send + Sync {
     /// Lets a client that cannot wait use further `bytes` until the guard is dropped, because another limit covers them.
     fn exempt(self: Arc<Self>, bytes: usize) -> Box<dyn Send + Sync>;
 
+    /// Returns whether the workers of a director should hold large responses back until there is memory for them.
+    fn paces_responses(&self) -> bool;
+
     /// Counts a request for whose `bytes` there is no room, and returns its error.
     fn refuse(&self, bytes: usize) -> RpcError;
 

@@ -4,11 +4,13 @@
 //! a call as a [`UnaryCall`] or a [`StreamingCall`] and gets a [`Response`]. On the server, a [`Context`] contains the
 //! properties of the call for the handler, and a [`Reply`] ends the call.
 
+mod announcement;
 mod budget;
 pub(crate) mod cause;
 mod connection_data;
 mod context;
 pub(crate) mod credentials;
+mod credit;
 mod debug;
 mod decoded;
 mod error_name;
@@ -41,12 +43,13 @@ mod user;
 pub(crate) mod visits;
 
 pub(crate) use budget::{
-    BATCH_BYTES, BUDGET_STEP_BYTES, Backlog, ByteBudget, Demand, ResponseBudget, Room, WindowMemory,
+    BATCH_BYTES, BUDGET_STEP_BYTES, Backlog, ByteBudget, Demand, Reader, ResponseBudget, Room, WindowMemory,
 };
 pub(crate) use connection_data::ConnectionData;
 pub(crate) use context::{CallerHandle, CallsBack, CancelHandle, Origin, ReusableContext};
 pub use context::{Context, ScopedFuture};
 pub use credentials::{Credentials, HttpRequest};
+pub(crate) use credit::SendCredit;
 pub(crate) use debug::debug_fields;
 #[cfg(feature = "json")]
 pub(crate) use decoded::depth_max;

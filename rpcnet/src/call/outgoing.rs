@@ -45,7 +45,12 @@ pub struct UnaryCall {
     pub(crate) idempotent: bool,
     /// The id of the user, if a director forwards the call.
     pub(crate) forwarded_user: Option<Arc<str>>,
+    /// The forwarded call that must have memory before a large response is sent.
+    pub(crate) paced_by: Option<Context>,
+    /// The number of handlers that wait for this call.
+    pub(crate) depth: u8,
     pub(crate) waits_for_memory: Flag,
+    pub(crate) is_late: Flag,
 }
 
 /// A property of a call that changes between its attempts.
@@ -102,6 +107,8 @@ pub struct StreamingCall {
     pub(crate) idempotent: bool,
     /// The id of the user, if a director forwards the call.
     pub(crate) forwarded_user: Option<Arc<str>>,
+    /// The number of handlers that wait for this call.
+    pub(crate) depth: u8,
     /// The queue from which a director takes the requests. It is told when the worker reads them.
     pub(crate) forwarded_requests: Option<Arc<MessageQueue>>,
     /// Whether the handler sends one response instead of a stream. Until this response arrives, the client does not
@@ -213,7 +220,10 @@ impl UnaryCall {
             intercepted_attempts: AttemptCount::default(),
             idempotent: method.is_some_and(Method::is_idempotent),
             forwarded_user: None,
+            paced_by: None,
+            depth: Context::depth_of_call(),
             waits_for_memory: Flag::default(),
+            is_late: Flag::default(),
         }
     }
 
@@ -226,6 +236,15 @@ impl UnaryCall {
     #[inline]
     pub fn waits_for_memory(&self) -> bool {
         self.waits_for_memory.0.load(Ordering::Relaxed)
+    }
+
+    /// Lets the further attempts pass the requests that wait to be sent, because an earlier attempt may respond meanwhile.
+    pub fn set_late(&self) {
+        self.is_late.0.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_late(&self) -> bool {
+        self.is_late.0.load(Ordering::Relaxed)
     }
 
     /// Returns the id of the method on the wire.
@@ -311,6 +330,7 @@ impl StreamingCall {
             start_deadline: deadline_after(now, response_timeout),
             response_timeout,
             idempotent: method.is_some_and(Method::is_idempotent),
+            depth: Context::depth_of_call(),
             forwarded_requests: None,
             forwarded_user: None,
             has_single_response: false,

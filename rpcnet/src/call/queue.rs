@@ -13,7 +13,10 @@ use std::{
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 
-use super::budget::{BATCH_BYTES, BUDGET_STEP_BYTES, Backlog, Demand, ResponseBudget, Room};
+use super::{
+    SendCredit,
+    budget::{BATCH_BYTES, BUDGET_STEP_BYTES, Backlog, Demand, ResponseBudget, Room},
+};
 use crate::{
     RpcError,
     proto::{FrameKind, frame_header},
@@ -43,7 +46,7 @@ pub(crate) enum Recipient {
     Local,
     /// A peer that cannot tell whether it awaits an item.
     Mute,
-    /// A peer that answers probes. It takes responses up to the offset `limit`, or as its transport permits.
+    /// A peer that answers probes. Its first credit ends at `limit`, or it takes responses as its transport permits.
     Remote { limit: Option<u64> },
 }
 
@@ -65,9 +68,10 @@ struct State {
     message_bytes: usize,
     /// The number of bytes that were read from the queue but have not reached the peer, as reported by the reader.
     in_transit: usize,
-    /// The numbers of bytes that were written, and that were read.
-    written: u64,
-    taken: u64,
+    /// The size of `messages`, without the part that was read.
+    unread: usize,
+    /// `None` unless the recipient sets a limit.
+    credit: Option<SendCredit>,
     recipient: Recipient,
     demand: Demand,
     /// The memory that `bytes` and `in_transit` count towards, if there is a limit.
@@ -125,7 +129,8 @@ impl MessageQueue {
         recipient: Recipient,
         budget: Option<Box<dyn ResponseBudget>>,
     ) -> Self {
-        let state = State { bytes_max, beyond_credit_max: bytes_max, recipient, budget, ..State::default() };
+        let credit = if let Recipient::Remote { limit } = recipient { limit.map(SendCredit::new) } else { None };
+        let state = State { bytes_max, beyond_credit_max: bytes_max, recipient, credit, budget, ..State::default() };
         Self { state: Mutex::new(state), shortcut: OnceLock::new() }
     }
 
@@ -230,11 +235,11 @@ impl MessageQueue {
         }
         let bytes = frames.len();
         if let Some(shortcut) = self.shortcut.get().filter(|_| state.permits_shortcut(bytes)) {
+            // Credit that is returned meanwhile leaves more than these frames need.
             let sent = MutexGuard::unlocked(&mut state, || shortcut.send(frames, message_bytes));
             let Err(unsent) = sent else {
                 state.in_transit += bytes;
-                state.written += bytes as u64;
-                state.taken += bytes as u64;
+                state.on_sent(bytes);
                 return;
             };
             frames = unsent;
@@ -345,15 +350,20 @@ impl MessageQueue {
     /// Raises the recipient's limit. With `is_awaited`, it has answered a probe.
     pub(crate) fn grant(&self, offset: u64, is_awaited: bool) {
         let mut state = self.state.lock();
-        if let Recipient::Remote { limit: Some(limit) } = &mut state.recipient {
-            *limit = offset.max(*limit);
-        }
+        state.credit.iter_mut().for_each(|credit| credit.on_grant(offset));
         if is_awaited {
             state.demand = Demand::Awaited;
         }
         let reader = if state.messages.is_empty() { None } else { state.reader.take() };
         wake_writer(state);
         reader.into_iter().for_each(Waker::wake);
+    }
+
+    /// See [`SendCredit::take_unused`].
+    pub(crate) fn take_unused_credit(&self) -> Option<u64> {
+        let mut state = self.state.lock();
+        let is_idle = state.messages.is_empty() && state.batch.is_empty();
+        state.credit.as_mut()?.take_unused(is_idle)
     }
 
     /// Returns `Ready` if the call must be cancelled, because its responses have stalled while others need memory.
@@ -419,6 +429,7 @@ impl MessageQueue {
         let messages = mem::take(&mut state.messages);
         state.batch = Vec::new();
         state.bytes = 0;
+        state.unread = 0;
         state.taken_of_first = 0;
         state.in_transit = 0;
         state.held = 0;
@@ -438,10 +449,13 @@ impl State {
         self.reader.is_some() && self.messages.is_empty()
     }
 
-    /// Returns the number of bytes that the recipient permits after `offset`, if it sets a limit.
-    fn credit_after(&self, offset: u64) -> Option<usize> {
-        let Recipient::Remote { limit: Some(limit) } = self.recipient else { return None };
-        Some(usize::try_from(limit.saturating_sub(offset)).unwrap_or(usize::MAX))
+    /// Returns the number of bytes that the recipient permits after the next `bytes`, if it sets a limit.
+    fn credit_after(&self, bytes: usize) -> Option<usize> {
+        self.credit.as_ref().map(|credit| credit.available().saturating_sub(bytes))
+    }
+
+    fn on_sent(&mut self, bytes: usize) {
+        self.credit.iter_mut().for_each(|credit| credit.on_sent(bytes));
     }
 
     fn backlog(&self) -> Backlog {
@@ -451,7 +465,7 @@ impl State {
             Recipient::Local => Demand::Asked,
             Recipient::Remote { .. } => self.demand,
         };
-        let credit = self.credit_after(self.written + self.batch.len() as u64);
+        let credit = self.credit_after(self.unread + self.batch.len());
         Backlog { undelivered: self.bytes + self.in_transit, credit, demand }
     }
 
@@ -461,7 +475,7 @@ impl State {
         self.is_reader_starved()
             && !self.closed
             && self.in_transit + bytes < BUDGET_STEP_BYTES
-            && self.credit_after(self.written).is_none_or(|credit| credit >= bytes)
+            && self.credit_after(self.unread).is_none_or(|credit| credit >= bytes)
     }
 
     /// Appends a message. Returns `false` if it is discarded.
@@ -476,16 +490,15 @@ impl State {
     fn enqueue(&mut self, message: Bytes, overhead: usize) {
         let cost = message.len() + MESSAGE_OVERHEAD_BYTES + overhead;
         self.bytes += cost;
-        self.written += message.len() as u64;
+        self.unread += message.len();
         self.messages.push_back((message, cost));
         self.update_budget();
     }
 
     fn take_part(&mut self, bytes_max: usize) -> Option<Part> {
-        let permitted = self.credit_after(self.taken).map_or(bytes_max, |credit| credit.min(bytes_max));
+        let permitted = self.credit_after(0).map_or(bytes_max, |credit| credit.min(bytes_max));
         if self.messages.is_empty() && self.batch.len() <= permitted {
             let frames = self.take_batch()?;
-            self.written += frames.len() as u64;
             return Some(self.last_part(frames));
         }
         if self.messages.is_empty() {
@@ -495,6 +508,7 @@ impl State {
         if first.len() <= permitted {
             let (frames, cost) = self.messages.pop_front()?;
             self.bytes -= cost;
+            self.unread -= frames.len();
             return Some(self.last_part(frames));
         }
         if permitted == 0 {
@@ -503,7 +517,8 @@ impl State {
         }
         let frames = first.split_to(permitted);
         self.taken_of_first += permitted;
-        self.taken += permitted as u64;
+        self.unread -= permitted;
+        self.on_sent(permitted);
         self.budget.iter().for_each(|budget| budget.record_progress(permitted));
         Some(Part { frames, memory: 0 })
     }
@@ -511,7 +526,7 @@ impl State {
     /// Counts the rest of a message as taken.
     fn last_part(&mut self, frames: Bytes) -> Part {
         let memory = frames.len() + mem::take(&mut self.taken_of_first);
-        self.taken += frames.len() as u64;
+        self.on_sent(frames.len());
         if self.budget.is_some() {
             self.in_transit += memory;
         }

@@ -134,6 +134,11 @@ impl Reply {
         Self { message: Message::Shared(message), compression, ..self }
     }
 
+    /// Returns the size of the message before its compression.
+    pub(crate) fn original_bytes(&self) -> usize {
+        codec::original_bytes(self.message.as_slice(), self.compression)
+    }
+
     /// Returns the header of the response frame.
     pub(crate) fn head(&self, call_id: u32) -> ResponseHead {
         let head = ResponseHead::new(call_id, self.status).with_compression(self.compression);

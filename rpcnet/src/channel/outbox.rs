@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use crate::{
-    call::Closed,
+    call::{Closed, SendCredit},
     carrier::{
         SendStream,
         credit::{Credits, Sender, Subscription},
@@ -59,9 +59,7 @@ struct State {
     unsent_bytes: usize,
     batch: Vec<u8>,
     has_sent: bool,
-    /// The offset up to which the carrier has the stream, and the one up to which the server permits it.
-    sent: u64,
-    limit: u64,
+    credit: SendCredit,
     /// The task that waits for credit.
     waker: Option<Waker>,
     subscription: Option<Subscription>,
@@ -84,8 +82,7 @@ impl Outbox {
                 unsent_bytes: 0,
                 batch: head,
                 has_sent: false,
-                sent: 0,
-                limit: if is_limited { FIRST_CREDIT_BYTES as u64 } else { u64::MAX },
+                credit: if is_limited { SendCredit::new(FIRST_CREDIT_BYTES as u64) } else { SendCredit::UNLIMITED },
                 waker: None,
                 subscription,
             };
@@ -163,7 +160,7 @@ impl Outbox {
     fn may_wait_for_credit(&self) -> bool {
         let state = self.shared.state.lock();
         let waiting = state.unsent_bytes + state.batch.len();
-        state.sent == state.limit && self.beyond_credit_max.is_some_and(|bytes_max| waiting < bytes_max)
+        state.credit.available() == 0 && self.beyond_credit_max.is_some_and(|bytes_max| waiting < bytes_max)
     }
 
     /// Waits until everything has reached the peer's process, or the stream has failed.
@@ -186,10 +183,16 @@ impl Sender for Shared {
     fn on_grant(&self, grant: Grant) {
         self.grants.fetch_add(1, Ordering::Relaxed);
         let mut state = self.state.lock();
-        state.limit = state.limit.max(grant.limit);
+        state.credit.on_grant(grant.limit);
         let waker = state.waker.take();
         drop(state);
         waker.into_iter().for_each(Waker::wake);
+    }
+
+    fn take_unused(&self) -> Option<u64> {
+        let mut state = self.state.lock();
+        let is_idle = state.unsent.is_empty() && state.batch.is_empty();
+        state.credit.take_unused(is_idle)
     }
 }
 
@@ -247,21 +250,21 @@ impl State {
 
     /// Returns the number of bytes that may be sent, once there are any.
     fn poll_credit(&mut self, cx: &task::Context<'_>) -> Poll<usize> {
-        if self.sent == self.limit {
+        if self.credit.available() == 0 {
             let borrowed =
-                self.subscription.as_ref().and_then(|subscription| subscription.borrow_allowance(self.limit));
+                self.subscription.as_ref().and_then(|subscription| subscription.borrow_allowance(self.credit.limit()));
             let Some(limit) = borrowed else {
                 self.waker = Some(cx.waker().clone());
                 return Poll::Pending;
             };
-            self.limit = limit;
+            self.credit.on_allowance(limit);
         }
-        Poll::Ready(usize::try_from(self.limit - self.sent).unwrap_or(usize::MAX))
+        Poll::Ready(self.credit.available())
     }
 
     /// Removes the `bytes` that the carrier has taken.
     fn advance(&mut self, bytes: usize) {
-        self.sent += bytes as u64;
+        self.credit.on_sent(bytes);
         self.unsent_bytes -= bytes;
         match self.unsent.front_mut() {
             Some(first) if first.len() > bytes => bytes::Buf::advance(first, bytes),

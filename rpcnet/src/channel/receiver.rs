@@ -28,7 +28,7 @@ pub(crate) enum ResponseSource {
     Stream {
         stream: ReceiveStream,
         /// `None` if the server does not obey credit.
-        credit: Option<Box<Receiver>>,
+        credit: Option<Receiver>,
         /// The connection of the stream. Holding it keeps the connection open.
         connection: Box<dyn StreamConnection>,
     },

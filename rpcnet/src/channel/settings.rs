@@ -10,7 +10,7 @@ use super::{
     streaming::{self, Prepare},
 };
 use crate::{
-    CapturedMetadata, Metadata, Method, RpcError,
+    CapturedMetadata, Context, Metadata, Method, RpcError,
     call::{AnyRequest, Callee, MessageQueue, StreamingCall, UnaryCall, time_spent::WaitingCall},
     codec::Body,
     proto::Encoding,
@@ -53,7 +53,10 @@ impl CallSettings {
         let timeout = self.timeout.or(callee.method.and_then(Method::default_timeout));
         let timeout = timeout.unwrap_or_else(|| channel.properties().default_timeout());
         let mut call = UnaryCall::new(callee, timeout, self.metadata.clone());
-        call.forwarded_user.clone_from(&self.forwarded_user);
+        if self.is_forwarding() {
+            call.forwarded_user.clone_from(&self.forwarded_user);
+            call.paced_by = Context::pacing_responses();
+        }
         let mut waiting = WaitingCall::new(&call);
         let error = match channel.unary(&call, request).await {
             Ok(response) => {

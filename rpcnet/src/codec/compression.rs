@@ -32,6 +32,15 @@ pub(crate) fn compress(message: Bytes, compression: Compression) -> (Bytes, Comp
     (message, Compression::None)
 }
 
+/// Returns the size that a result of [`compress`] had before.
+pub(crate) fn original_bytes(message: &[u8], compression: Compression) -> usize {
+    match compression {
+        Compression::None => message.len(),
+        #[cfg(feature = "compression")]
+        Compression::Lz4 => block::uncompressed_size(message).map_or(message.len(), |(bytes, _)| bytes),
+    }
+}
+
 /// Decompresses a message to at most `bytes_max` bytes. Calls `reserve` with the size of the result before allocating
 /// it.
 ///

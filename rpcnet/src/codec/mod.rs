@@ -33,7 +33,7 @@ mod value_memory;
 
 pub(crate) use arguments::{Arguments, SentArguments, StandsFor};
 pub(crate) use body::{Body, BodyBuilder};
-pub(crate) use compression::{compress, decompress};
+pub(crate) use compression::{compress, decompress, original_bytes};
 pub(crate) use cursor::Cursor;
 pub(crate) use decode::ReceivedLists;
 pub(crate) use depth::{DEPTH, DEPTH_DEFAULT};

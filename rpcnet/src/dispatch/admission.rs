@@ -11,7 +11,7 @@ use super::{Evidence, Gate, MethodRoute, call_login::CallLogin, router::is_optio
 use crate::{
     Metadata, MethodKind, PeerIdentity,
     limits::{Share, out_of_memory},
-    proto::{CloseCode, Encoding, Fields, Status},
+    proto::{CloseCode, Encoding, Fields, Pacing, Status},
     service::Reply,
 };
 
@@ -62,6 +62,9 @@ pub(crate) struct AdmittedCall<'a> {
     /// Whether the deadline is that of the server's limit, instead of the caller's.
     pub(super) is_capped: bool,
     pub(crate) metadata: Metadata,
+    /// The number of handlers that wait for the call.
+    pub(crate) depth: u8,
+    pub(super) pacing: Option<Pacing>,
     pub(super) priority: Option<i16>,
     pub(super) encoding: Encoding,
     /// The fingerprint of the caller's schema, or 0.
@@ -103,12 +106,12 @@ impl Gate {
             if !fields.metadata.is_empty() {
                 metadata = decode_metadata(share, fields).map_err(|status| self.refuse(Some(route), status))?;
             }
-            if !has_memory(share, arrival, &metadata) {
-                if !share.can_wait() {
+            if !has_memory(share, arrival, &metadata, fields.depth) {
+                if share.count_refusal() {
                     route.refused.fetch_add(1, Ordering::Relaxed);
                     route.errors.count(Status::Overloaded, None);
                 }
-                return Err(no_memory(share));
+                return Err(overloaded(share));
             }
             if !arrival.is_streaming() {
                 let longest = share.limits().timeout_max(route.timeout);
@@ -128,6 +131,8 @@ impl Gate {
             deadline,
             is_capped,
             metadata,
+            depth: fields.depth,
+            pacing: fields.pacing,
             priority,
             encoding: fields.encoding,
             schema: fields.schema,
@@ -218,9 +223,9 @@ fn decode_metadata(share: &Share, fields: &Fields) -> Result<Metadata, Status> {
 }
 
 #[inline]
-fn has_memory(share: &Share, arrival: Arrival, metadata: &Metadata) -> bool {
+fn has_memory(share: &Share, arrival: Arrival, metadata: &Metadata, depth: u8) -> bool {
     match arrival {
-        Arrival::Whole(bytes) => share.has_room_for_request(bytes + metadata.memory_bytes()),
+        Arrival::Whole(bytes) => share.has_room_for_request(bytes + metadata.memory_bytes(), depth),
         Arrival::Unary | Arrival::Streaming(_) => share.has_room_for_stream(arrival.is_streaming()),
     }
 }
@@ -237,6 +242,11 @@ pub(crate) fn count_late_refusal(share: &Share, reply: &Reply) {
 #[cold]
 pub(crate) fn no_memory(share: &Share) -> Reply {
     share.count_refusal();
+    overloaded(share)
+}
+
+#[cold]
+fn overloaded(share: &Share) -> Reply {
     Reply::status(Status::Overloaded, out_of_memory(share).to_string())
 }
 

@@ -24,7 +24,7 @@ use super::{
     dispatcher::HandlerFuture,
     offload::OffloadPolicy,
     pauses::without_pauses,
-    response_memory::ResponseMemory,
+    response_memory::{Responding, ResponseMemory},
     spare_threads::{Stage, ThreadPermit},
 };
 use crate::{
@@ -240,12 +240,15 @@ impl ReplyFuture {
     /// wait for a place, so that the estimate includes the responses of the calls that computed before this one.
     fn poll_memory(&mut self, cx: &task::Context<'_>) -> Poll<()> {
         let Some(share) = &self.share else { return Poll::Ready(()) };
-        let size = &self.route.response_size;
+        let call = Responding { share, size: &self.route.response_size, context: &self.context };
         let polled = match self.route.kind {
-            MethodKind::Unary if self.started_at.is_none() => self.memory.poll_start(share, size, cx),
-            // The response of a worker arrives whether or not its director is polled.
-            _ if self.route.workers.is_some() => self.memory.poll_without_wait(size, cx),
-            MethodKind::Unary | MethodKind::ClientStreaming => self.memory.poll_continue(share, size, cx),
+            MethodKind::Unary if self.started_at.is_none() => self.memory.poll_start(call, cx),
+            // Only the response waits. Its call must still notice a lost worker.
+            _ if self.route.workers.is_some() => {
+                self.memory.accept_announced(call, cx);
+                Poll::Ready(())
+            }
+            MethodKind::Unary | MethodKind::ClientStreaming => self.memory.poll_continue(call, cx),
             _ => Poll::Ready(()),
         };
         if polled.is_pending() {

@@ -107,7 +107,7 @@ impl MethodRoute {
             allowed_peers: method.allowed_peers(),
             raw,
             workers: None,
-            response_size: Arc::default(),
+            response_size: Arc::new(ResponseSize::new(method.id())),
             refused: AtomicU64::new(0),
             errors: Errors::default(),
             offload: OffloadPolicy::default(),

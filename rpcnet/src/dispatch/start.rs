@@ -16,7 +16,7 @@ use crate::{
     codec::{Body, copy_if_small},
     config::InlineHandlers,
     limits::Share,
-    proto::{LANE_MESSAGE_BYTES_MAX, Status},
+    proto::{LANE_MESSAGE_BYTES_MAX, Pacing, Status},
     service::{EncodedCall, Reply},
     slots::{SlotUse, StreamCall},
 };
@@ -114,11 +114,21 @@ impl<'a> Starter<'a> {
     /// Counts a call whose request has arrived, and creates its context.
     #[inline(always)]
     fn open_context(&mut self, admitted: AdmittedCall<'_>) {
-        let AdmittedCall { route, deadline, metadata, encoding, schema, .. } = admitted;
+        let AdmittedCall { route, deadline, metadata, depth, pacing, encoding, schema, .. } = admitted;
         if let Some(limits) = &self.gate.limits {
             limits.usage.count((route.service, route.position), schema, encoding, self.clock);
         }
-        self.context.reset(self.clock, route.name, deadline, route.cancellable, metadata);
+        self.context.reset(self.clock, route.name, deadline, route.cancellable, metadata, depth);
+        if pacing.is_some() || route.workers.is_some() {
+            self.describe_caller(route, pacing);
+        }
+    }
+
+    /// Records the responses that a call's original caller gets, because a director's connection mixes many callers.
+    fn describe_caller(&self, route: &MethodRoute, pacing: Option<Pacing>) {
+        let Some((context, share)) = self.context.last().zip(self.gate.share()) else { return };
+        let of_connection = || share.gets_small_responses(&route.response_size);
+        context.expect_small_response(pacing.map_or_else(of_connection, |pacing| pacing.expects_small_response));
     }
 
     /// Returns the context of the last call, which has replied at its first poll.

@@ -38,6 +38,8 @@ pub(crate) enum Resource {
     StreamingCalls,
     /// The streams that the peer has opened, and the session has not accepted yet. Only QUIC counts them.
     UnacceptedStreams,
+    /// The accepted streams on which no request has started, or whose refusal is not acknowledged.
+    UnusedStreams,
     /// The bytes that connections may send before they have credit.
     Allowance,
     /// The bytes that clients that serve may send on their streams of responses.

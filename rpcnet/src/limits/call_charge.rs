@@ -2,7 +2,7 @@
 
 use std::{mem, sync::Arc};
 
-use super::{MemoryReservation, Resource, SMALL_MESSAGE_BYTES, Share, Until, Use};
+use super::{MemoryReservation, Resource, SMALL_MESSAGE_BYTES, Share, Until};
 
 /// Counts a call that did not complete at its first poll, until the permit is dropped.
 pub(crate) struct CallCharge {
@@ -12,19 +12,20 @@ pub(crate) struct CallCharge {
 }
 
 impl CallCharge {
-    pub(crate) fn new(share: &Arc<Share>, is_streaming: bool) -> Self {
+    /// Counts a call that `depth` handlers wait for.
+    pub(crate) fn new(share: &Arc<Share>, is_streaming: bool, depth: u8) -> Self {
         if is_streaming {
             share.change(Resource::StreamingCalls, 0, 1);
         }
         share.change(Resource::Calls, 0, 1);
-        Self { memory: MemoryReservation::new(share, Until::Processed), is_streaming }
+        Self { memory: MemoryReservation::of_call(share, Until::Processed, depth), is_streaming }
     }
 
     /// Counts a unary call, and its request of `request_bytes` until the handler has ended.
-    pub(crate) fn with_request(share: &Arc<Share>, request_bytes: usize) -> Self {
-        let mut permit = Self::new(share, false);
+    pub(crate) fn with_request(share: &Arc<Share>, request_bytes: usize, depth: u8) -> Self {
+        let mut permit = Self::new(share, false, depth);
         if request_bytes > SMALL_MESSAGE_BYTES {
-            permit.memory.force(Use::of_request(request_bytes), request_bytes);
+            permit.memory.count_request(request_bytes);
         }
         permit
     }

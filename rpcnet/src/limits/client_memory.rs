@@ -2,10 +2,15 @@
 
 use std::sync::Arc;
 
-use super::{Charge, MemoryReservation, Resource, SMALL_MESSAGE_BYTES, Share, Until, Use, out_of_memory};
+use super::{
+    Charge, Exemption, MemoryReservation, Resource, SMALL_MESSAGE_BYTES, Share, Until, Use,
+    fair_share::Purpose,
+    memory::{Cover, WhenFull},
+    out_of_memory,
+};
 use crate::{
     ErrorKind, Executed, RpcError,
-    call::{ByteBudget, ClientMemory, WindowMemory},
+    call::{ByteBudget, ClientMemory, Reader, WindowMemory},
     proto::FIRST_CREDIT_BYTES,
 };
 
@@ -25,7 +30,15 @@ impl ClientMemory for Share {
     fn exempt(self: Arc<Self>, bytes: usize) -> Box<dyn Send + Sync> {
         // A client that can wait needs no more than the budget.
         let is_exempt = bytes > SMALL_MESSAGE_BYTES && !self.can_wait();
-        Box::new(MemoryReservation::of_server(&self, Use::Queued, if is_exempt { bytes } else { 0 }))
+        Box::new(Exemption::new(&self, Cover::Queue, if is_exempt { bytes } else { 0 }))
+    }
+
+    fn paces_responses(&self) -> bool {
+        let limits = self.limits();
+        // Waiting for memory costs a round trip. Few calls need no such care, even if all responses have the maximum size.
+        let calls_max = limits.buffer_bytes_max() / 2 / limits.message_bytes_max();
+        let has_many_calls = self.accounts.total(Resource::Calls) > calls_max;
+        self.is_contended() || has_many_calls && limits.when_full() == WhenFull::Wait
     }
 
     fn depth_max(&self) -> u16 {
@@ -53,7 +66,10 @@ struct DecodedRequest(MemoryReservation);
 
 impl ByteBudget for DecodedRequest {
     fn resize(&mut self, bytes: usize) -> bool {
-        self.0.share().limits().permits_decoded(bytes) && self.0.resize(Use::Decoded, bytes)
+        let memory = &mut self.0;
+        memory.share().limits().permits_decoded(bytes)
+            && (memory.resize_if(Use::Overhead, bytes, |standing, more| standing.allows_decoded(more))
+                || memory.resize_by_eviction(Use::Overhead, Purpose::Existing, bytes))
     }
 }
 
@@ -70,23 +86,33 @@ impl ByteBudget for ArrivingResponse {
 
 /// Accounts for the credit of a stream.
 #[derive(Debug)]
-pub(crate) struct Window(MemoryReservation);
+pub(super) struct Window(MemoryReservation);
 
 impl Window {
-    pub(crate) fn new(share: &Arc<Share>) -> Self {
+    pub(super) fn new(share: &Arc<Share>) -> Self {
         Self(MemoryReservation::new(share, Until::Processed))
     }
 }
 
 impl WindowMemory for Window {
-    fn resize(&mut self, promised: usize, wanted: usize) -> usize {
+    fn resize(&mut self, promised: usize, wanted: usize, reader: Reader) -> usize {
         let own = self.0.bytes();
-        let mut window = 0;
+        let (mut window, mut is_borrowed) = (0, false);
         self.0.resize_to(Use::Ahead, |standing| {
-            window = wanted.min(standing.room_ahead(own));
+            let of_share = standing.room_ahead(own);
+            let of_reserve = if reader == Reader::KeepsUp { standing.reserve_for_window(own) } else { 0 };
+            window = wanted.min(of_share.max(of_reserve));
+            is_borrowed = window > of_share;
             Some(window.max(promised))
         });
+        if is_borrowed {
+            self.0.borrow();
+        }
         window
+    }
+
+    fn is_scarce(&self) -> bool {
+        !self.0.share().accounts.memory.is_plentiful()
     }
 }
 
@@ -98,9 +124,13 @@ struct ResponseWindow {
 }
 
 impl WindowMemory for ResponseWindow {
-    fn resize(&mut self, promised: usize, wanted: usize) -> usize {
-        let window = self.window.resize(promised, wanted);
+    fn resize(&mut self, promised: usize, wanted: usize, reader: Reader) -> usize {
+        let window = self.window.resize(promised, wanted, reader);
         self.credit.set(FIRST_CREDIT_BYTES + window.max(promised));
         window
+    }
+
+    fn is_scarce(&self) -> bool {
+        self.window.is_scarce()
     }
 }

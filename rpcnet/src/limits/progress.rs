@@ -5,6 +5,7 @@ use std::{
     sync::atomic::{AtomicUsize, Ordering},
 };
 
+use super::stall::{Stall, StallRule};
 use crate::lifecycle::CountGuard;
 
 /// The progress of a client in sending its requests and acknowledging its responses.
@@ -54,7 +55,7 @@ impl ClientProgress {
     /// A client that only leaves responses of a few streaming calls unread has four times as long. It may be busy with
     /// the last items, and QUIC reports only after a tenth of the stream's window that it has read something.
     ///
-    /// `since` is the state when the client last made progress. `streamed` is the memory of the responses of streaming
+    /// `since` is the state at the last check. `streamed` is the memory of the responses of streaming
     /// calls, or 0 if they are more than a few. `sent` is the number of stream bytes that the carrier has sent so far.
     /// Its growth also counts as progress, because the last window of a response is recorded as acknowledged only when
     /// the client has acknowledged the whole response.
@@ -65,38 +66,39 @@ impl ClientProgress {
         sent: usize,
         bytes_min: usize,
     ) -> bool {
-        let is_blocked = self.is_blocked_on_handler();
-        let waiting = self.waiting.load(Ordering::Relaxed);
-        let progress = self.progress.load(Ordering::Relaxed);
-        if let Some(last) = since
-            && !is_blocked
-            && waiting > 0
-            // There may be fewer than `bytes_min` left to send or to acknowledge.
-            && progress.wrapping_sub(last.progress) < bytes_min.min(last.waiting)
-            && sent.wrapping_sub(last.sent) < bytes_min
-        {
-            last.checks += 1;
-            let is_reader = waiting <= streamed;
-            return last.checks >= if is_reader { 4 * STALL_CHECKS } else { STALL_CHECKS };
+        let (waiting, progress) = (self.waiting(), self.progress.load(Ordering::Relaxed));
+        if waiting == 0 || self.is_blocked_on_handler() {
+            *since = None;
+            return false;
         }
-        *since = (!is_blocked && waiting > 0).then_some(LastProgress { waiting, progress, sent, checks: 0 });
-        false
+        let last = since.get_or_insert(LastProgress { waiting, progress, sent, stall: Stall::default() });
+        last.stall.record(progress.wrapping_sub(last.progress));
+        if sent.wrapping_sub(last.sent) >= bytes_min {
+            last.stall.record(bytes_min);
+            last.sent = sent;
+        }
+        let checks = if waiting <= streamed { READER_TIMEOUTS * STALL_CHECKS } else { STALL_CHECKS };
+        let is_stalled = last.stall.check(StallRule { checks, bytes: bytes_min }, last.waiting);
+        *last = LastProgress { waiting, progress, ..*last };
+        is_stalled
     }
 }
 
-/// The state of a connection when its client last made progress.
+/// The state of a connection at its last check.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LastProgress {
     waiting: usize,
     progress: usize,
     sent: usize,
-    /// The number of checks since then.
-    checks: u32,
+    stall: Stall,
 }
 
 /// The number of checks without progress after which a client counts as stalled. They are spread over the stall
 /// timeout, so a client is disconnected after at most 1.25 times this timeout.
 pub(crate) const STALL_CHECKS: u32 = 4;
+
+/// The number of stall timeouts for a client that only leaves a few streams unread.
+const READER_TIMEOUTS: u32 = 4;
 
 #[cfg(test)]
 mod tests {

@@ -8,7 +8,8 @@ use std::{
 
 use super::{
     Share,
-    memory::{HoldingId, Ledger, Rank, Standing, Until, Use, WhenFull, purpose_of},
+    fair_share::Purpose,
+    memory::{Answer, Claim, HoldingId, Ledger, Line, Rank, Size, Standing, Until, Use, WhenFull, purpose_of},
 };
 use crate::{ErrorKind, Executed, RpcError};
 
@@ -19,7 +20,12 @@ pub(crate) struct MemoryReservation {
     /// `None` while the reservation is empty, and does not wait.
     holding: Option<HoldingId>,
     bytes: usize,
+    usage: Use,
     until: Until,
+    /// The number of handlers that wait for the call.
+    depth: u8,
+    /// `None` unless the reservation is for many messages, whose size then does not follow from their sum.
+    size: Option<Size>,
     /// The task that is woken if the reservation is granted or revoked.
     waker: Option<Waker>,
 }
@@ -27,7 +33,20 @@ pub(crate) struct MemoryReservation {
 impl MemoryReservation {
     /// Creates an empty reservation.
     pub(crate) fn new(share: &Arc<Share>, until: Until) -> Self {
-        Self { share: Arc::clone(share), holding: None, bytes: 0, until, waker: None }
+        Self::of_call(share, until, 0)
+    }
+
+    /// Creates an empty reservation for a call that `depth` handlers wait for.
+    pub(crate) fn of_call(share: &Arc<Share>, until: Until, depth: u8) -> Self {
+        let share = Arc::clone(share);
+        Self { share, holding: None, bytes: 0, usage: Use::Ahead, until, depth, size: None, waker: None }
+    }
+
+    /// Creates an empty reservation for the responses that a lane sends.
+    pub(crate) fn of_lane(share: &Arc<Share>) -> Self {
+        let mut reservation = Self::new(share, Until::Transferred);
+        reservation.size = Some(Size::Small);
+        reservation
     }
 
     /// Creates a reservation for bytes that the server still has to process, even beyond the client's share.
@@ -37,15 +56,13 @@ impl MemoryReservation {
         reservation
     }
 
-    /// Reserves the memory that an open stream needs while it is idle.
-    ///
-    /// # Errors
-    ///
-    /// Returns `Overloaded` if the client's share is used up.
-    pub(crate) fn of_stream(share: &Arc<Share>) -> Result<Self, RpcError> {
-        let mut reservation = Self::new(share, Until::Processed);
-        reservation.add(Use::Stream, STREAM_BYTES)?;
-        Ok(reservation)
+    /// Returns an empty reservation for the same call.
+    pub(crate) fn sibling(&self, until: Until) -> Self {
+        Self::of_call(&self.share, until, self.depth)
+    }
+
+    pub(super) fn usage(&self) -> Use {
+        self.usage
     }
 
     pub(crate) fn share(&self) -> &Arc<Share> {
@@ -76,12 +93,23 @@ impl MemoryReservation {
 
     /// Resizes the reservation to `bytes`. Returns `false` and leaves it unchanged if there is no room.
     pub(crate) fn resize(&mut self, usage: Use, bytes: usize) -> bool {
-        self.resize_if_allowed(usage, bytes) || self.resize_by_eviction(usage, usage, bytes)
+        self.try_claim(usage, bytes) || self.resize_by_eviction(usage, purpose_of(usage), bytes)
     }
 
-    /// Like [`resize`](Self::resize), but never at the expense of another client.
-    pub(crate) fn resize_if_allowed(&mut self, usage: Use, bytes: usize) -> bool {
-        self.resize_if(usage, bytes, |standing, more| standing.allows(usage, more))
+    fn try_claim(&mut self, usage: Use, bytes: usize) -> bool {
+        let claim = Claim::new(self.line(usage, bytes), bytes);
+        let is_granted = self.with_holding(|ledger, holding| ledger.try_claim(holding, &claim));
+        if is_granted {
+            self.set_bytes(usage, bytes);
+        }
+        is_granted
+    }
+
+    /// Counts a request that was admitted, and has arrived.
+    pub(super) fn count_request(&mut self, bytes: usize) {
+        if !self.try_claim(Use::Request, bytes) {
+            self.force(Use::Request, bytes);
+        }
     }
 
     /// Resizes the reservation to a unary response of `bytes`. Returns `false` and releases all bytes if the response
@@ -92,9 +120,8 @@ impl MemoryReservation {
             self.release();
             return true;
         }
-        let usage = Use::of_response(bytes);
-        let is_kept = self.resize_if(usage, bytes, |standing, more| standing.keeps_result(more))
-            || self.resize_by_eviction(usage, Use::Item, bytes);
+        let is_kept = self.resize_if(Use::Response, bytes, |standing, more| standing.keeps_result(more))
+            || self.resize_by_eviction(Use::Response, Purpose::Existing, bytes);
         if !is_kept {
             self.release();
         }
@@ -120,20 +147,37 @@ impl MemoryReservation {
 
     /// Resizes the reservation to the size that `choose` returns, if any.
     pub(super) fn resize_to(&mut self, usage: Use, choose: impl FnOnce(Standing<'_>) -> Option<usize>) -> bool {
-        let connection = self.share.in_ledger;
+        let (connection, size, depth) = (self.share.in_ledger, self.size, self.depth);
         let chosen = self.with_holding(|ledger, holding| {
             let bytes = choose(ledger.standing(connection))?;
-            ledger.set(holding, usage, bytes);
+            ledger.set(holding, Line::new(usage, size.unwrap_or(Size::of(bytes)), depth), bytes);
             Some(bytes)
         });
-        chosen.inspect(|bytes| self.set_bytes(*bytes)).is_some()
+        chosen.inspect(|bytes| self.set_bytes(usage, *bytes)).is_some()
     }
 
-    /// Takes memory from a much larger client, with the claim of work of the use `like`.
+    /// Takes memory from a much larger client.
     #[cold]
-    fn resize_by_eviction(&mut self, usage: Use, like: Use, bytes: usize) -> bool {
-        let has_room = self.share.makes_room(bytes - self.bytes, purpose_of(like));
-        has_room && self.resize_to(usage, |_| Some(bytes))
+    pub(super) fn resize_by_eviction(&mut self, usage: Use, purpose: Purpose, bytes: usize) -> bool {
+        self.share.makes_room(bytes - self.bytes, purpose) && self.resize_to(usage, |_| Some(bytes))
+    }
+
+    /// Lets all bytes count towards the reserve.
+    pub(super) fn borrow(&mut self) {
+        self.with_holding(|ledger, holding| ledger.borrow(holding, usize::MAX));
+    }
+
+    /// Returns whether a lane may send another batch before its earlier responses are acknowledged.
+    pub(crate) fn has_room_for_batch(&mut self, bytes: usize) -> bool {
+        if self.share.has_room_to_send() {
+            return true;
+        }
+        let line = self.line(Use::Response, bytes);
+        let is_light = self.share.is_contended() && self.share.standing(|standing| standing.reserve_has(line, bytes));
+        if is_light {
+            self.borrow();
+        }
+        is_light
     }
 
     /// Resizes the reservation to `bytes`, even beyond the client's share. Far beyond it, the client is disconnected.
@@ -157,35 +201,58 @@ impl MemoryReservation {
     pub(crate) fn take_over(&mut self, usage: Use, other: &mut Self) {
         let Some(replaced) = other.holding.take() else { return };
         let bytes = self.bytes + other.bytes;
-        self.with_holding(|ledger, holding| {
-            ledger.set(holding, usage, bytes);
-            ledger.remove(replaced);
-        });
-        other.set_bytes(0);
-        self.set_bytes(bytes);
+        let line = self.line(usage, bytes);
+        self.with_holding(|ledger, holding| ledger.merge(holding, line, replaced));
+        other.set_bytes(usage, 0);
+        self.set_bytes(usage, bytes);
     }
 
-    /// Waits until an empty reservation has `bytes`. It keeps its place in the line until it is released.
-    pub(crate) fn poll_acquire(&mut self, usage: Use, bytes: usize, rank: Rank, cx: &task::Context<'_>) -> Poll<()> {
+    /// Waits until an empty reservation has `bytes` for a response, which will `likely` need fewer. It keeps its place
+    /// in the line until it is released.
+    pub(crate) fn poll_response(
+        &mut self,
+        bytes: usize,
+        likely: usize,
+        rank: Rank,
+        cx: &task::Context<'_>,
+    ) -> Poll<()> {
+        let claim = Claim { line: self.line(Use::Response, likely), bytes, likely_bytes: likely, rank };
+        // Only requests are refused.
+        self.poll_claim(&claim, cx).map(drop)
+    }
+
+    /// Waits until an empty reservation has `bytes`.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Overloaded` if the wait might never end.
+    pub(super) async fn acquire(&mut self, usage: Use, bytes: usize, rank: Rank) -> Result<(), RpcError> {
+        let claim = Claim { rank, ..Claim::new(self.line(usage, bytes), bytes) };
+        poll_fn(|cx| self.poll_claim(&claim, cx)).await
+    }
+
+    pub(super) fn poll_claim(&mut self, claim: &Claim, cx: &task::Context<'_>) -> Poll<Result<(), RpcError>> {
         if self.bytes > 0 {
-            return Poll::Ready(());
+            return Poll::Ready(Ok(()));
         }
-        let granted = self.with_holding(|ledger, holding| {
+        let (answer, bytes) = self.with_holding(|ledger, holding| {
             ledger.set_waker(holding, cx.waker());
-            ledger.wait(holding, usage, bytes, rank).then(|| ledger.bytes(holding))
+            (ledger.claim(holding, claim), ledger.bytes(holding))
         });
         self.waker = Some(cx.waker().clone());
-        let Some(bytes) = granted else {
-            self.share.log_shortage();
-            return Poll::Pending;
-        };
-        self.set_bytes(bytes);
-        Poll::Ready(())
+        match answer {
+            Answer::Granted => self.set_bytes(claim.line.usage(), bytes),
+            Answer::Waits => {
+                self.share.log_shortage();
+                return Poll::Pending;
+            }
+            Answer::Refused => return Poll::Ready(Err(self.share.refuse_nested_call())),
+        }
+        Poll::Ready(Ok(()))
     }
 
-    /// Waits like [`poll_acquire`](Self::poll_acquire).
-    pub(crate) async fn acquire(&mut self, usage: Use, bytes: usize, rank: Rank) {
-        poll_fn(|cx| self.poll_acquire(usage, bytes, rank, cx)).await;
+    pub(super) fn line(&self, usage: Use, bytes: usize) -> Line {
+        Line::new(usage, self.size.unwrap_or(Size::of(bytes)), self.depth)
     }
 
     /// Returns `Ready` when other calls need the memory, because the reservation has stalled or was a wrong guess.
@@ -218,9 +285,9 @@ impl MemoryReservation {
             return;
         }
         let bytes = self.bytes;
-        self.set_bytes(0);
+        self.set_bytes(self.usage, 0);
         self.until = until;
-        self.set_bytes(bytes);
+        self.set_bytes(self.usage, bytes);
         if let Some(holding) = self.holding {
             self.share.accounts.memory.with(|ledger| ledger.set_until(holding, until));
         }
@@ -230,7 +297,7 @@ impl MemoryReservation {
     pub(crate) fn release(&mut self) {
         if let Some(holding) = self.holding.take() {
             self.share.accounts.memory.with(|ledger| ledger.remove(holding));
-            self.set_bytes(0);
+            self.set_bytes(self.usage, 0);
         }
     }
 
@@ -246,7 +313,8 @@ impl MemoryReservation {
         })
     }
 
-    fn set_bytes(&mut self, bytes: usize) {
+    fn set_bytes(&mut self, usage: Use, bytes: usize) {
+        self.usage = usage;
         let before = std::mem::replace(&mut self.bytes, bytes);
         if self.until == Until::Transferred && bytes != before {
             // If the size has decreased, the difference wraps around, so that adding it subtracts.

@@ -3,10 +3,10 @@
 //! A handler whose response is expected to be large runs only when there is memory for it. Otherwise, the handlers of
 //! many concurrent calls would all run, and their responses would exceed any budget.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use super::SMALL_MESSAGE_BYTES;
-use crate::proto::LANE_MESSAGE_BYTES_MAX;
+use crate::{call::BATCH_BYTES, proto::LANE_MESSAGE_BYTES_MAX};
 
 /// The size of a method's largest recent response, or item of a stream.
 ///
@@ -15,9 +15,39 @@ use crate::proto::LANE_MESSAGE_BYTES_MAX;
 pub(crate) struct ResponseSize {
     bytes: AtomicUsize,
     is_late: AtomicBool,
+    /// The method's bit in [`SmallResponses`].
+    bit: u64,
+}
+
+/// The methods whose last response to one connection was small. Methods can share a bit, which only makes a guess worse.
+#[derive(Debug, Default)]
+pub(super) struct SmallResponses(AtomicU64);
+
+impl SmallResponses {
+    #[inline]
+    pub(super) fn record(&self, method: &ResponseSize, bytes: usize) {
+        let before = self.0.load(Ordering::Relaxed);
+        let after = if bytes < BATCH_BYTES { before | method.bit } else { before & !method.bit };
+        if after != before {
+            self.0.store(after, Ordering::Relaxed);
+        }
+    }
+
+    pub(super) fn contains(&self, method: &ResponseSize) -> bool {
+        self.0.load(Ordering::Relaxed) & method.bit != 0
+    }
+}
+
+/// Returns the likely size of a response, if other clients get `expected` bytes.
+pub(crate) fn likely_bytes(expected: usize, is_usually_small: bool) -> usize {
+    if is_usually_small { expected.min(BATCH_BYTES - 1) } else { expected }
 }
 
 impl ResponseSize {
+    pub(crate) fn new(method_id: u64) -> Self {
+        Self { bit: 1 << (method_id % u64::from(u64::BITS)), ..Self::default() }
+    }
+
     /// Returns the expected size of the next response in bytes, or 0 if it is small.
     #[inline]
     pub(crate) fn expected(&self) -> usize {

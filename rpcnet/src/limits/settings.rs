@@ -57,7 +57,7 @@ impl ServerLimits {
     }
 
     #[inline]
-    pub(crate) fn when_full(&self) -> WhenFull {
+    pub(super) fn when_full(&self) -> WhenFull {
         match (self.buffer_bytes_max, self.buffer_bytes_per_connection_max) {
             (None, None) => WhenFull::Wait,
             _ => WhenFull::Refuse,
@@ -69,6 +69,14 @@ impl ServerLimits {
         match self.when_full() {
             WhenFull::Wait => "`with_memory_budget`",
             WhenFull::Refuse => "`with_max_memory_for_messages` and `with_max_memory_per_connection`",
+        }
+    }
+
+    /// Names the setting and the variable that limit the memory of all connections.
+    pub(crate) fn memory_setting_with_variable(&self) -> &'static str {
+        match self.when_full() {
+            WhenFull::Wait => "`with_memory_budget` (RPCNET_SERVER_MEMORY_BUDGET)",
+            WhenFull::Refuse => "`with_max_memory_for_messages` (RPCNET_SERVER_MAX_MEMORY_FOR_MESSAGES)",
         }
     }
 

@@ -15,15 +15,16 @@ use tokio::{
 };
 
 use super::{
-    Accounts, Activity, Refusal, Resource, ResponseSize, SMALL_MESSAGE_BYTES, ServerLimits,
+    Accounts, Activity, Refusal, Resource, ResponseSize, SMALL_MESSAGE_BYTES, STREAM_BYTES, ServerLimits,
     account::{Account, Counters, EXCESS_COUNTS_FOR, STARTS_PER_THREAD},
     eviction::{CALLS_GUARANTEED, Client, Scarce},
     fair_share::{LimitUsage, Purpose},
-    memory::{ConnectionId, Standing, Traffic, Until, Use, WhenFull},
+    memory::{Claim, ConnectionId, Line, Size, Standing, Traffic, Until, Use, WhenFull},
     progress::ClientProgress,
+    response_size::SmallResponses,
     unread::Unread,
 };
-use crate::{PeerIdentity, proto::CloseCode, sys::RECHECK_INTERVAL, target::Link};
+use crate::{ErrorKind, Executed, PeerIdentity, RpcError, proto::CloseCode, sys::RECHECK_INTERVAL, target::Link};
 
 /// The resources that a connection uses.
 pub(crate) struct Share {
@@ -42,6 +43,7 @@ pub(crate) struct Share {
     /// Whether the client has announced that it obeys credit, and repeats calls for which the budget was full.
     obeys_credit: AtomicBool,
     has_had_large_response: AtomicBool,
+    pub(super) small_responses: SmallResponses,
     /// When the connection was closed to make room for others.
     evicted_at: OnceLock<Instant>,
     /// When the connection last used too much.
@@ -73,6 +75,7 @@ impl Share {
                 used: Counters::default(),
                 obeys_credit: AtomicBool::new(false),
                 has_had_large_response: AtomicBool::new(false),
+                small_responses: SmallResponses::default(),
                 evicted_at: OnceLock::new(),
                 excess_at: Mutex::new(None),
                 is_observed: AtomicBool::new(false),
@@ -112,8 +115,19 @@ impl Share {
     }
 
     /// Returns whether the client waits for memory, instead of being refused.
-    pub(crate) fn can_wait(&self) -> bool {
+    pub(super) fn can_wait(&self) -> bool {
         self.obeys_credit.load(Ordering::Relaxed) && self.limits().when_full() == WhenFull::Wait
+    }
+
+    /// Returns whether so much of the budget is in use that work must claim its memory in advance.
+    #[inline]
+    pub(crate) fn is_contended(&self) -> bool {
+        !self.accounts.memory.is_plentiful() && self.limits().when_full() == WhenFull::Wait
+    }
+
+    /// Returns whether a response of `bytes` may stay here until the director that has asked for this has memory for it.
+    pub(crate) fn holds_back(&self, bytes: usize) -> bool {
+        bytes > crate::proto::LANE_MESSAGE_BYTES_MAX && self.can_wait()
     }
 
     /// Returns whether the connection has more than one call in flight, whose responses could share a packet.
@@ -222,33 +236,31 @@ impl Share {
     }
 
     /// Like [`has_room`](Self::has_room), but may make room by disconnecting another client.
-    pub(crate) fn has_room_to_send(&self) -> bool {
+    pub(super) fn has_room_to_send(&self) -> bool {
         self.has_room()
             || self.accounts.memory.held() > self.limits().buffer_bytes_max() && self.makes_room(0, Purpose::New)
     }
 
-    /// Returns whether there is memory for a request of `bytes` that has arrived.
+    /// Returns whether there is memory for a request of `bytes` that has arrived, and that `depth` handlers wait for.
     #[inline]
-    pub(crate) fn has_room_for_request(&self, bytes: usize) -> bool {
-        bytes <= SMALL_MESSAGE_BYTES || self.has_room_for(Use::of_request(bytes), bytes)
+    pub(crate) fn has_room_for_request(&self, bytes: usize, depth: u8) -> bool {
+        bytes <= SMALL_MESSAGE_BYTES || self.could_reserve_request(bytes, depth) || self.makes_room(bytes, Purpose::New)
     }
 
-    /// Returns whether `bytes` could be reserved now.
-    pub(crate) fn has_room_for(&self, usage: Use, bytes: usize) -> bool {
+    fn could_reserve_request(&self, bytes: usize, depth: u8) -> bool {
+        let memory = &self.accounts.memory;
         let is_small = bytes <= self.limits().buffer_bytes_per_connection_max() / 8;
-        is_small && self.accounts.memory.is_plentiful()
-            || self.standing(|standing| standing.allows(usage, bytes))
-            || self.makes_room(bytes, Purpose::New)
+        let claim = Claim::new(Line::new(Use::Request, Size::of(bytes), depth), bytes);
+        is_small && memory.is_plentiful() || memory.with(|ledger| ledger.would_grant(self.in_ledger, &claim))
     }
 
-    /// Returns whether a stream may buffer data that its reader has not asked for.
-    pub(crate) fn has_room_ahead(&self) -> bool {
-        self.accounts.memory.is_plentiful() || self.standing(|standing| standing.allows(Use::Ahead, 0))
-    }
-
-    /// Returns whether the streams without a call, of all clients, take so little that more may be accepted.
-    pub(crate) fn has_room_for_unused_streams(&self) -> bool {
-        self.limits().when_full() == WhenFull::Refuse || self.standing(|standing| standing.is_within_floor(Use::Stream))
+    /// Returns whether the connection has so many streams without a call that it should get no more for now.
+    pub(crate) fn has_many_unused_streams(&self) -> bool {
+        let streams_max = self.limits().buffer_bytes_max() / UNUSED_STREAMS_PART / STREAM_BYTES;
+        let usage = self.usage(Resource::UnusedStreams);
+        usage.connection >= UNUSED_STREAMS_GUARANTEED
+            && self.limits().when_full() == WhenFull::Wait
+            && !usage.with(1).is_fair(streams_max, 1, Purpose::New)
     }
 
     /// Returns whether a request on a stream of its own may start. Unless the client can wait, half of its share stays
@@ -259,14 +271,12 @@ impl Share {
             return true;
         }
         self.release_read();
-        let (own, has_room) = self.standing(|standing| {
+        let (own, has_room, has_large_request) = self.standing(|standing| {
             let usage = standing.charged();
             let doubled = LimitUsage { connection: 2 * usage.connection, ..usage };
-            let has_floor = self.limits().when_full() == WhenFull::Wait
-                && standing.held_for(Use::Request).connection == 0
-                && standing.allows(Use::SmallRequest, 0);
-            (usage.connection, has_floor || standing.is_within_share(doubled, Purpose::New))
+            (usage.connection, standing.is_within_share(doubled, Purpose::New), standing.has_large_request())
         });
+        let has_room = has_room || self.is_contended() && !has_large_request && self.could_reserve_request(1, 0);
         has_room || own <= self.limits().message_bytes_max() / 2 && self.makes_room(0, Purpose::New)
     }
 
@@ -281,11 +291,17 @@ impl Share {
         if expected > 0 && applies() { expected } else { 0 }
     }
 
+    /// Returns whether the method's last response to this connection was small.
+    pub(crate) fn gets_small_responses(&self, size: &ResponseSize) -> bool {
+        self.small_responses.contains(size)
+    }
+
     /// Records the size of a unary response.
     #[inline]
     pub(crate) fn record_response(&self, size: &ResponseSize, bytes: usize) {
         // A larger response is refused, so later calls must not reserve memory for its full size.
         size.record(bytes.min(self.limits().message_bytes_max()));
+        self.small_responses.record(size, bytes);
         if bytes > SMALL_MESSAGE_BYTES {
             self.has_had_large_response.store(true, Ordering::Relaxed);
         }
@@ -329,12 +345,25 @@ impl Share {
     }
 
     /// Counts a call that is refused because there is no memory for it, unless its client repeats it and waits.
+    /// Returns whether it has counted.
     #[cold]
-    pub(crate) fn count_refusal(&self) {
-        if !self.can_wait() {
+    pub(crate) fn count_refusal(&self) -> bool {
+        let counts = !self.can_wait();
+        if counts {
             self.accounts.refusals.count(Refusal::OutOfMemory);
         }
         self.note_refusal();
+        counts
+    }
+
+    /// Counts and logs a call whose wait for memory might never end, and returns its error.
+    #[cold]
+    pub(super) fn refuse_nested_call(&self) -> RpcError {
+        const REASON: &str = "nested call refused: the handlers that wait for it may hold the memory that it needs; \
+                              increase `with_memory_budget`";
+        self.accounts.refusals.count(Refusal::OutOfMemory);
+        self.log(REASON, "");
+        RpcError::new(ErrorKind::Overloaded, Executed::No, REASON)
     }
 
     /// Records that there was no memory for a request.
@@ -476,6 +505,13 @@ impl Drop for Charge {
 
 /// All allowances together may exceed the budget by the budget divided by this number.
 const ALLOWANCES_PART: usize = 4;
+
+/// The streams without a call may take the budget divided by this number.
+const UNUSED_STREAMS_PART: usize = 8;
+
+/// The number of streams without a call that a connection may always have. Clients send a request as soon as they
+/// open a stream, but the packets of a burst can arrive in any order.
+const UNUSED_STREAMS_GUARANTEED: usize = 4;
 
 /// The reserve for the unary calls of small clients is the default limit of calls divided by this number.
 const CALLS_RESERVE_PART: usize = 8;

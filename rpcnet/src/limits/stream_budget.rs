@@ -8,24 +8,27 @@ use std::{
     task::{self, Poll},
 };
 
-use super::{MemoryReservation, Rank, ResponseSize, Share, Until, Use};
+use super::{MemoryReservation, Rank, ResponseSize, Share, Until, Use, likely_bytes, memory::Claim};
 use crate::call::{BATCH_BYTES, BUDGET_STEP_BYTES, Backlog, Demand, ResponseBudget, Room};
 
 /// Accounts for the responses of a streaming call, in the handler's queue and in the carrier's send buffer.
 #[derive(Debug)]
 pub(crate) struct StreamBudget {
     undelivered: MemoryReservation,
-    /// Whether the latest item was produced ahead of the reader.
-    is_ahead: bool,
+    /// The reason for which the latest item was produced.
+    need: Need,
     /// The memory for the item that the handler is about to produce.
     next: MemoryReservation,
     item_size: Arc<ResponseSize>,
+    largest_item: usize,
 }
 
 impl StreamBudget {
-    pub(crate) fn new(share: &Arc<Share>, item_size: Arc<ResponseSize>) -> Self {
-        let undelivered = MemoryReservation::new(share, Until::Transferred);
-        Self { undelivered, is_ahead: false, next: MemoryReservation::new(share, Until::Processed), item_size }
+    /// Creates the budget of a call that `depth` handlers wait for.
+    pub(crate) fn new(share: &Arc<Share>, item_size: Arc<ResponseSize>, depth: u8) -> Self {
+        let undelivered = MemoryReservation::of_call(share, Until::Transferred, depth);
+        let next = undelivered.sibling(Until::Processed);
+        Self { undelivered, need: Need::Now, next, item_size, largest_item: 0 }
     }
 
     fn share(&self) -> &Share {
@@ -48,17 +51,26 @@ impl StreamBudget {
             return Need::Ahead;
         }
         let is_covered = backlog.credit.map_or(is_small, |credit| credit > expected);
-        if is_covered || is_delivered(backlog) && backlog.demand == Demand::Awaited { Need::Now } else { Need::Later }
+        if is_covered || is_delivered(backlog) && backlog.demand == Demand::Awaited {
+            return Need::Now;
+        }
+        if backlog.credit.is_some_and(|credit| credit > self.likely(expected)) { Need::Likely } else { Need::Later }
+    }
+
+    fn likely(&self, expected: usize) -> usize {
+        likely_bytes(expected, self.share().gets_small_responses(&self.item_size))
     }
 }
 
 /// The reason to produce a stream's next item.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Need {
     /// There is room ahead of the reader.
     Ahead,
     /// The reader has credit for it, or awaits it.
     Now,
+    /// The reader has credit for it, unless it is as large as the items of other clients.
+    Likely,
     Later,
 }
 
@@ -77,10 +89,11 @@ impl ResponseBudget for StreamBudget {
         // After an item that may be large, the next one needs room of its own.
         let batch_bytes = |bytes: usize| if expected > 0 { 0 } else { bytes };
         let credit = backlog.credit.unwrap_or(usize::MAX);
-        match self.need(backlog, expected) {
+        let need = self.need(backlog, expected);
+        match need {
             Need::Ahead => {
                 self.next.release();
-                self.is_ahead = true;
+                self.need = need;
                 Poll::Ready(Room::Free { batch_bytes: batch_bytes(BATCH_BYTES) })
             }
             Need::Later => {
@@ -88,16 +101,20 @@ impl ResponseBudget for StreamBudget {
                 let can_ask = is_delivered(backlog) && expected > 0 && backlog.demand == Demand::Unknown;
                 if can_ask { Poll::Ready(Room::AskReader) } else { Poll::Pending }
             }
-            Need::Now if is_small(backlog, expected) => {
-                self.is_ahead = false;
+            // Without credit, the holdings of a connection may never end, and must not stop its small items.
+            Need::Now if is_small(backlog, expected) && (backlog.credit.is_none() || !self.share().is_contended()) => {
+                self.need = need;
                 Poll::Ready(Room::Free { batch_bytes: credit.min(BUDGET_STEP_BYTES) })
             }
-            Need::Now => {
+            Need::Now | Need::Likely => {
                 let bytes = expected.max(BATCH_BYTES);
-                // The items will count together with the undelivered ones, so they need room in that use.
-                let usage = Use::of_response(backlog.undelivered + bytes);
-                std::task::ready!(self.next.poll_acquire(usage, bytes, Rank::NORMAL, cx));
-                self.is_ahead = false;
+                // The items will count together with the undelivered ones, so they need room in that line.
+                let likely_bytes = self.likely(bytes);
+                let line = self.next.line(Use::Response, backlog.undelivered + likely_bytes);
+                let claim = Claim { line, bytes, likely_bytes, rank: Rank::NORMAL };
+                // Only requests are refused.
+                let _ = std::task::ready!(self.next.poll_claim(&claim, cx));
+                self.need = need;
                 Poll::Ready(Room::Reserved { batch_bytes: batch_bytes(credit.min(BATCH_BYTES)) })
             }
         }
@@ -109,6 +126,10 @@ impl ResponseBudget for StreamBudget {
 
     fn on_item(&mut self, bytes: usize) {
         self.item_size.record(bytes);
+        self.largest_item = self.largest_item.max(bytes);
+        if bytes >= BATCH_BYTES {
+            self.share().small_responses.record(&self.item_size, bytes);
+        }
     }
 
     fn end_reservation(&mut self) {
@@ -117,8 +138,15 @@ impl ResponseBudget for StreamBudget {
 
     fn set_undelivered(&mut self, bytes: usize) {
         let before = self.undelivered.bytes();
-        let usage = if self.is_ahead { Use::Ahead } else { Use::of_response(bytes) };
+        let usage = if self.need == Need::Ahead { Use::Ahead } else { Use::Response };
+        if bytes > before && self.next.bytes() > 0 {
+            self.undelivered.take_over(usage, &mut self.next);
+        }
         self.undelivered.force(usage, bytes);
+        if self.need == Need::Likely && self.largest_item >= BATCH_BYTES && bytes > 0 {
+            // The guess was wrong, and the reader may have paused.
+            self.undelivered.count_as_ahead();
+        }
         self.share().progress.streamed.fetch_add(bytes.wrapping_sub(before), Ordering::Relaxed);
     }
 
@@ -134,5 +162,6 @@ impl ResponseBudget for StreamBudget {
 impl Drop for StreamBudget {
     fn drop(&mut self) {
         self.set_undelivered(0);
+        self.share().small_responses.record(&self.item_size, self.largest_item);
     }
 }

@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use super::{
     Resource, Share, Until, Use,
     fair_share::Purpose,
-    memory::{HoldingId, Ledger},
+    memory::{Claim, HoldingId, Ledger, Line, Size},
 };
 
 /// The memory that is reserved for a connection's unread data.
@@ -36,8 +36,12 @@ impl Unread {
     fn set(&self, ledger: &mut Ledger, bytes: usize) {
         let before = self.reserved.swap(bytes, Ordering::Relaxed);
         ledger.record_progress(self.holding, before.saturating_sub(bytes));
-        ledger.set(self.holding, Use::Unread, bytes);
+        ledger.set(self.holding, claim(bytes).line, bytes);
     }
+}
+
+fn claim(bytes: usize) -> Claim {
+    Claim::new(Line::new(Use::Unread, Size::Large, 0), bytes)
 }
 
 impl Share {
@@ -53,7 +57,8 @@ impl Share {
             let standing = ledger.standing(self.in_ledger);
             // The data of a client that can wait is about to be read or refused, or has memory of its own.
             let is_passing = self.can_wait() && !standing.is_excessive();
-            (ledger.is_revoked(self.unread.holding), more == 0 || is_passing || standing.allows(Use::Unread, more))
+            let has_room = more == 0 || is_passing || ledger.try_claim(self.unread.holding, &claim(bytes));
+            (ledger.is_revoked(self.unread.holding), has_room)
         });
         if is_revoked {
             self.log("uploads failed: other calls need memory, and the handlers of this client do not read", "");

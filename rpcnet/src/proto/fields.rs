@@ -31,18 +31,29 @@ pub(crate) struct Fields {
     /// The id of a forwarded call's user. Empty if it is invalid.
     pub(crate) user: Option<Arc<str>>,
     pub(crate) flow: Flow,
+    /// The number of handlers that wait for a call.
+    pub(crate) depth: u8,
+    /// `None` unless a large response to a unary call should wait for credit.
+    pub(crate) pacing: Option<Pacing>,
     /// The tag of an unknown critical field. The call must be refused.
     pub(crate) unknown_critical: Option<u8>,
 }
 
-/// The part of a request on a stream of its own in flow control. Each variant has a number of bytes.
+/// A director's knowledge of a call whose response it paces.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Pacing {
+    /// Whether the method's last response to the director's caller was small.
+    pub(crate) expects_small_response: bool,
+}
+
+/// The part of a message on a stream of its own in flow control. Each variant has a number of bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Flow {
     #[default]
     None,
     /// The unary request has this size, and follows at once.
     Size(u32),
-    /// The unary request has this size, and follows when the server has memory for it.
+    /// The unary request or response has this size, and follows when its receiver has memory for it.
     Waiting(u32),
     /// The first credit for the responses of a streaming call.
     Credit(u32),
@@ -113,6 +124,8 @@ impl Fields {
                 SIZE => fields.flow = Flow::Size(read_u32(&value)?),
                 WAITING => fields.flow = Flow::Waiting(read_u32(&value)?),
                 CREDIT => fields.flow = Flow::Credit(read_u32(&value)?),
+                DEPTH => fields.depth = value.first().copied().unwrap_or(0),
+                PACED => fields.pacing = Some(Pacing { expects_small_response: value.first() == Some(&1) }),
                 #[cfg(feature = "json")]
                 ENCODING if *value == [JSON] => fields.encoding = Encoding::Json,
                 SCHEMA => fields.schema = (&*value).try_get_u64_le().unwrap_or(0),
@@ -149,6 +162,8 @@ impl Fields {
             && self.forwarded == 0
             && self.user.is_none()
             && self.flow == Flow::None
+            && self.depth == 0
+            && self.pacing.is_none()
     }
 
     /// Returns the size of the encoded fields.
@@ -191,6 +206,12 @@ impl Fields {
             out.put_slice(&[tag, FLOW_BYTES as u8, 0]);
             out.put_u32_le(bytes);
         }
+        if self.depth != 0 {
+            out.put_slice(&[DEPTH, 1, 0, self.depth]);
+        }
+        if let Some(pacing) = self.pacing {
+            out.put_slice(&[PACED, 1, 0, pacing.expects_small_response.into()]);
+        }
         out.put_slice(self.compression.field());
         out.put_slice(self.encoding.field());
     }
@@ -205,6 +226,8 @@ impl Fields {
         let forwarded = if self.forwarded == 0 { 0 } else { FIELD_HEADER_BYTES + 1 };
         let failure = error_class + late_refusal + forwarded;
         let flow = self.flow.field().map_or(0, |_| FIELD_HEADER_BYTES + FLOW_BYTES);
+        let depth = if self.depth == 0 { 0 } else { FIELD_HEADER_BYTES + 1 };
+        let flow = flow + depth + self.pacing.map_or(0, |_| FIELD_HEADER_BYTES + 1);
         metadata + user + failure + flow + self.compression.field().len() + self.encoding.field().len()
     }
 }
@@ -238,6 +261,8 @@ fn read_u32(mut value: &[u8]) -> Result<u32, ProtocolError> {
 const SIZE: u8 = 0x0b;
 const WAITING: u8 = 0x0c;
 const CREDIT: u8 = 0x0d;
+const DEPTH: u8 = 0x0e;
+const PACED: u8 = 0x0f;
 const FLOW_BYTES: usize = size_of::<u32>();
 const METADATA: u8 = 0x01;
 const ERROR_CLASS: u8 = 0x07;

@@ -47,6 +47,8 @@ byte_enum! {
         Credit = 0x0b,
         /// Control stream: the server lets one stream of requests at a time exceed its first credit.
         Allowance = 0x0c,
+        /// Control stream: the sender of a streaming call's data returns credit that it does not need.
+        Unused = 0x0d,
         /// Lane or call stream: the head of a request. On a lane, the message follows in the same frame.
         Request = 0x90,
         /// Lane or call stream: the status of a finished call. On a lane, the message follows in the same frame.

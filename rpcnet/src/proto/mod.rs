@@ -20,9 +20,11 @@ mod reader;
 mod slots;
 mod status;
 
-pub(crate) use credit::{BUDGET_FULL, FIRST_CREDIT_BYTES, Grant, UNANNOUNCED_BYTES_MAX, bytes_frame, read_bytes};
+pub(crate) use credit::{
+    BUDGET_FULL, FIRST_CREDIT_BYTES, Grant, UNANNOUNCED_BYTES_MAX, Unused, bytes_frame, read_bytes,
+};
 pub use error_class::ErrorClass;
-pub(crate) use fields::{Compression, Encoding, Fields, Flow};
+pub(crate) use fields::{Compression, Encoding, Fields, Flow, Pacing};
 pub(crate) use frame::{FrameKind, HEADER_BYTES, frame_header, put_frame};
 pub(crate) use frame_buffer::FrameBuffer;
 pub(crate) use go_away::GoAway;

@@ -2,7 +2,7 @@
 
 use crate::{
     config::{ConnectionSettings, ServerSettings},
-    limits::{ServerLimits, WhenFull},
+    limits::ServerLimits,
     sys::memory,
 };
 
@@ -21,10 +21,7 @@ fn warning(limits: &ServerLimits, connection: &ConnectionSettings, limit: u64) -
     let budget = limits.buffer_bytes_max() as u64;
     // The responses of clients have a budget of their own.
     let factor = PEAK_FACTOR * if connection.is_duplex { 2 } else { 1 };
-    let setting = match limits.when_full() {
-        WhenFull::Wait => "`with_memory_budget` (RPCNET_SERVER_MEMORY_BUDGET)",
-        WhenFull::Refuse => "`with_max_memory_for_messages` (RPCNET_SERVER_MAX_MEMORY_FOR_MESSAGES)",
-    };
+    let setting = limits.memory_setting_with_variable();
     let peak = budget.saturating_mul(factor);
     let [peak_mib, limit_mib, fitting_mib] = [peak, limit, limit / factor].map(|bytes| bytes / MIB);
     // A budget must hold two messages.

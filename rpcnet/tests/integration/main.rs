@@ -16,6 +16,7 @@ mod blocked_thread;
 mod blocking;
 mod blocking_handlers;
 mod both_directions;
+mod budget;
 mod bulk;
 mod busy_runtime;
 mod call_permits;

@@ -5,6 +5,7 @@
 //!
 //! [`Credits`] connects the streams of one session with its control stream. A [`Receiver`] grants credit as its stream
 //! is read, a [`WindowPool`] limits the credit of a connection, and a [`ReadAhead`] takes data out of the carrier.
+//! While a receiver's memory is scarce, senders return the credit that they do not use.
 
 mod pool;
 mod read_ahead;
@@ -14,6 +15,7 @@ use std::{
     collections::BTreeMap,
     mem,
     sync::{Arc, Weak},
+    time::Duration,
 };
 
 use bytes::BytesMut;
@@ -24,7 +26,14 @@ pub(crate) use pool::WindowPool;
 pub(crate) use read_ahead::ReadAhead;
 pub(crate) use receiver::Receiver;
 
-use crate::{call::MessageQueue, proto::Grant};
+use crate::{
+    call::MessageQueue,
+    proto::{Grant, Unused},
+    sys::{
+        Latch,
+        runtime::{Instant, sleep_until},
+    },
+};
 
 /// The credit that one half of a session has received, and that it still has to send.
 #[derive(Debug, Default)]
@@ -37,6 +46,10 @@ pub(crate) struct Credits {
 struct State {
     /// The streams that this half sends, keyed by id.
     senders: BTreeMap<u64, Weak<dyn Sender>>,
+    /// When the senders next look for unused credit. `None` unless the peer has asked for it.
+    next_review: Option<Instant>,
+    /// The streams that this half receives, keyed by id.
+    receivers: BTreeMap<u64, Weak<Mutex<receiver::Window>>>,
     /// The latest unsent grant of each stream that this half receives.
     due: BTreeMap<u64, Grant>,
     /// The offset up to which one stream at a time may be sent without credit, and that stream.
@@ -48,11 +61,27 @@ struct State {
 /// The sending half of a stream that obeys credit.
 pub(crate) trait Sender: Send + Sync {
     fn on_grant(&self, grant: Grant);
+
+    /// See [`SendCredit::take_unused`](crate::call::SendCredit::take_unused).
+    fn take_unused(&self) -> Option<u64> {
+        None
+    }
+}
+
+/// The permission for a unary response, which any grant gives.
+impl Sender for Latch {
+    fn on_grant(&self, _: Grant) {
+        self.set();
+    }
 }
 
 impl Sender for MessageQueue {
     fn on_grant(&self, grant: Grant) {
         self.grant(grant.limit, grant.is_awaited);
+    }
+
+    fn take_unused(&self) -> Option<u64> {
+        self.take_unused_credit()
     }
 }
 
@@ -80,10 +109,22 @@ impl Credits {
         if state.borrower == Some(grant.stream) && grant.limit >= state.allowance {
             state.borrower = None;
         }
+        if grant.is_scarce && state.next_review.is_none() {
+            state.next_review = Some(Instant::now() + REVIEW_INTERVAL);
+            self.due.notify_one();
+        }
         let sender = state.senders.get(&grant.stream).cloned();
         drop(state);
         if let Some(sender) = sender.and_then(|sender| sender.upgrade()) {
             sender.on_grant(grant);
+        }
+    }
+
+    /// Takes back credit that the peer returns. Ignores it if its stream has ended.
+    pub(crate) fn on_unused(&self, Unused { stream, bytes }: Unused) {
+        let window = self.state.lock().receivers.get(&stream).cloned();
+        if let Some(window) = window.and_then(|window| window.upgrade()) {
+            window.lock().on_unused(bytes);
         }
     }
 
@@ -99,7 +140,7 @@ impl Credits {
         drop(state);
         for (stream, sender) in senders {
             if let Some(sender) = sender.upgrade() {
-                sender.on_grant(Grant { stream, limit: u64::MAX, is_awaited: false });
+                sender.on_grant(Grant::new(stream, u64::MAX));
             }
         }
     }
@@ -110,19 +151,46 @@ impl Credits {
         let due = state.due.entry(grant.stream).or_insert(grant);
         due.limit = due.limit.max(grant.limit);
         due.is_awaited |= grant.is_awaited;
+        due.is_scarce |= grant.is_scarce;
         drop(state);
         self.due.notify_one();
     }
 
-    /// Waits until there may be grants to send. Cancel safe.
+    /// Waits until there may be frames to send. Cancel safe.
     pub(crate) async fn due(&self) {
-        self.due.notified().await;
+        let Some(next_review) = self.state.lock().next_review else { return self.due.notified().await };
+        tokio::select! {
+            () = self.due.notified() => {}
+            () = Box::pin(sleep_until(next_review)) => {}
+        }
     }
 
-    /// Appends the frames of the scheduled grants.
+    /// Appends the frames of the scheduled grants, and of the credit that senders return.
     pub(crate) fn put_due(&self, out: &mut BytesMut) {
-        let due = mem::take(&mut self.state.lock().due);
+        let mut state = self.state.lock();
+        let due = mem::take(&mut state.due);
+        let is_review_due = state.next_review.take_if(|at| *at <= Instant::now()).is_some();
+        drop(state);
         due.values().for_each(|grant| grant.put(out));
+        if is_review_due {
+            self.put_unused(out);
+        }
+    }
+
+    #[cold]
+    fn put_unused(&self, out: &mut BytesMut) {
+        let senders = self.state.lock().senders.clone();
+        let mut has_credit = false;
+        for (&stream, sender) in &senders {
+            let Some(bytes) = sender.upgrade().and_then(|sender| sender.take_unused()) else { continue };
+            has_credit = true;
+            if bytes > 0 {
+                Unused { stream, bytes }.put(out);
+            }
+        }
+        if has_credit {
+            self.state.lock().next_review = Some(Instant::now() + REVIEW_INTERVAL);
+        }
     }
 
     /// Returns the number of streams with an unsent grant.
@@ -150,6 +218,9 @@ impl Drop for Subscription {
         state.borrower.take_if(|borrower| *borrower == self.stream);
     }
 }
+
+/// The time between two searches for unused credit. A stream keeps its credit while it waits for a usual round trip.
+const REVIEW_INTERVAL: Duration = Duration::from_millis(500);
 
 #[cfg(test)]
 mod tests;

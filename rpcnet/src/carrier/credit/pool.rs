@@ -5,7 +5,7 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering},
 };
 
-use crate::call::WindowMemory;
+use crate::call::{Reader, WindowMemory};
 
 /// The part of a connection's window that unread streams may fill. The rest is for the first credit of each stream, for
 /// unary calls, and for the tenth that a carrier does not announce.
@@ -40,15 +40,19 @@ struct PooledWindow {
 }
 
 impl WindowMemory for PooledWindow {
-    fn resize(&mut self, promised: usize, wanted: usize) -> usize {
+    fn resize(&mut self, promised: usize, wanted: usize, reader: Reader) -> usize {
         let others = self.pool.used.load(Ordering::Relaxed) - self.bytes;
         let window = wanted.min(self.pool.capacity.saturating_sub(others) / STREAM_PART);
-        let window = self.also.as_mut().map_or(window, |also| also.resize(promised, window));
+        let window = self.also.as_mut().map_or(window, |also| also.resize(promised, window, reader));
         let bytes = window.max(promised);
         // If the size has decreased, the difference wraps around, so that adding it subtracts.
         self.pool.used.fetch_add(bytes.wrapping_sub(self.bytes), Ordering::Relaxed);
         self.bytes = bytes;
         window
+    }
+
+    fn is_scarce(&self) -> bool {
+        !self.pool.is_plentiful() || self.also.as_ref().is_some_and(|also| also.is_scarce())
     }
 }
 

@@ -2,6 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::{
+    call::Recipient,
     carrier::Windows,
     proto::{FIRST_CREDIT_BYTES, HEADER_BYTES},
 };
@@ -28,7 +29,7 @@ fn subscribe(credits: &Arc<Credits>, stream: u64) -> (Arc<Limit>, Option<Subscri
 }
 
 fn grant(stream: u64, limit: u64) -> Grant {
-    Grant { stream, limit, is_awaited: false }
+    Grant::new(stream, limit)
 }
 
 #[test]
@@ -83,6 +84,42 @@ proptest! {
             prop_assert!(outstanding <= CONNECTION_WINDOW * 5 / 8 + streams.len() * FIRST_CREDIT_BYTES);
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn idle_streams_return_their_windows_when_these_are_scarce() {
+    let (receiving, sending) = (Arc::<Credits>::default(), Arc::<Credits>::default());
+    let pool = WindowPool::new(CONNECTION_WINDOW);
+    let mut streams = Vec::new();
+    while pool.is_plentiful() {
+        let id = streams.len() as u64;
+        let mut receiver = Receiver::new(&receiving, (id, 0), pool.window(None), WINDOWS, Duration::ZERO);
+        receiver.open();
+        let recipient = Recipient::Remote { limit: Some(receiver.window() as u64) };
+        let queue = Arc::new(MessageQueue::of_responses(WINDOW, recipient, None));
+        streams.push((sending.subscribe(id, Arc::downgrade(&queue) as _), queue, receiver));
+    }
+    streams[0].2.report(false);
+    let mut out = BytesMut::new();
+    receiving.put_due(&mut out);
+    sending.on_grant(Grant::read(&out.split()[HEADER_BYTES..]).expect("a grant"));
+    while tokio::time::timeout(Duration::from_secs(60), sending.due()).await.is_ok() {
+        sending.put_due(&mut out);
+    }
+    for frame in out.chunks(HEADER_BYTES + 16) {
+        receiving.on_unused(Unused::read(&frame[HEADER_BYTES..]).expect("a frame"));
+    }
+    assert!(streams.iter().all(|(.., receiver)| receiver.outstanding() == FIRST_CREDIT_BYTES));
+    assert!(pool.is_plentiful());
+}
+
+#[test]
+fn peer_cannot_return_more_than_its_credit() {
+    let credits = Arc::<Credits>::default();
+    let pool = WindowPool::new(CONNECTION_WINDOW);
+    let receiver = Receiver::new(&credits, (4, 0), pool.window(None), WINDOWS, Duration::ZERO);
+    (0..3).for_each(|_| credits.on_unused(Unused { stream: 4, bytes: u64::MAX }));
+    assert_eq!((receiver.outstanding(), credits.due_count()), (FIRST_CREDIT_BYTES, 1));
 }
 
 #[tokio::test(start_paused = true)]

@@ -7,7 +7,7 @@ use crate::{
     RpcError,
     channel::StreamMeter,
     dispatch::Host,
-    limits::{MemoryReservation, Share, Until, Use, WhenFull},
+    limits::{MemoryReservation, Share, Until},
 };
 
 /// A guard that counts a streaming call and its messages. It keeps the session open, so that the server can stop it.
@@ -31,17 +31,13 @@ impl StreamMeter for MeteredStream {
             return Err(RpcError::request_too_large(bytes, bytes_max));
         }
         let mut memory = MemoryReservation::new(&self.share, Until::Processed);
-        match self.share.limits().when_full() {
-            // The caller has waited for room before it has produced the request.
-            WhenFull::Wait => memory.force(Use::Ahead, bytes + queued),
-            WhenFull::Refuse => memory.add(Use::Item, bytes + queued)?,
-        }
+        memory.count_local_items(bytes + queued)?;
         self.session.count_bytes(bytes, 0);
         Ok(Box::new(memory))
     }
 
     fn has_room_ahead(&self) -> bool {
-        self.share.limits().when_full() == WhenFull::Refuse || self.share.has_room_ahead()
+        self.share.has_room_for_local_items()
     }
 
     fn count_responses(&self, bytes: usize) {

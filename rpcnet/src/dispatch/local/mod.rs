@@ -18,14 +18,13 @@ use super::{
 use crate::{
     Context, Executed, Metadata, RemoteCaller, RpcError,
     call::{
-        AnyRequest, ClientMemory, Origin, Recipient, Reply, Response, StreamingCall, UnaryCall, deadline_exceeded,
-        expired_unsent,
+        AnyRequest, Origin, Recipient, Reply, Response, StreamingCall, UnaryCall, deadline_exceeded, expired_unsent,
     },
     channel::{LocalStream, RequestSink, ResponseReceiver, ResponseSource},
     codec::Body,
     config::InlineHandlers,
     interceptors::{Call, RunningAttempt, ended_by_interceptor},
-    limits::{CallCharge, MemoryReservation, Rank, SMALL_MESSAGE_BYTES, STREAM_BYTES, Share, Until, Use, WhenFull},
+    limits::{CallCharge, Exemption, MemoryReservation, Share},
     proto::{Fields, Status},
     slots::{priority_of, priority_of_stream},
     sys::runtime::{sleep, timeout_at},
@@ -47,7 +46,7 @@ struct Served {
     link: Arc<LocalLink>,
     share: Arc<Share>,
     message_bytes: ByteCounter,
-    /// Whether the memory of unary requests counts in a gateway instead.
+    /// Whether the caller is the client of a gateway that counts the memory of its messages.
     is_counted_by_gateway: bool,
 }
 
@@ -67,7 +66,7 @@ impl LocalSession {
         let limits = share.limits();
         let transcoded_bytes_max = caller.and_then(|caller| caller.transcoded_bytes_max);
         let bytes_max = limits.message_bytes_max_behind_gateway(transcoded_bytes_max.unwrap_or_default());
-        let is_counted_by_gateway = transcoded_bytes_max.is_some() && limits.when_full() == WhenFull::Wait;
+        let is_counted_by_gateway = transcoded_bytes_max.is_some();
         if transcoded_bytes_max.is_none() {
             share.set_obeys_credit();
         }
@@ -148,7 +147,9 @@ impl LocalSession {
         let request_bytes = message.len() + metadata.memory_bytes();
         let exemption = self.server.as_ref().and_then(|server| server.exempt(message.len()));
         let reserved = match exemption {
-            None if message.len() <= self.gate.request_bytes_max => self.reserve(request_bytes, call.deadline).await?,
+            None if message.len() <= self.gate.request_bytes_max => {
+                self.reserve(request_bytes, call.depth, call.deadline).await?
+            }
             _ => None,
         };
         let now = Instant::now();
@@ -161,7 +162,12 @@ impl LocalSession {
             method_id: call.method_id,
             arrival: Arrival::Whole(if is_covered { 0 } else { message.len() }),
             time_left: Some(call.deadline - now),
-            fields: &Fields { encoding: call.encoding, user: call.forwarded_user.clone(), ..Fields::default() },
+            fields: &Fields {
+                encoding: call.encoding,
+                user: call.forwarded_user.clone(),
+                depth: call.depth,
+                ..Fields::default()
+            },
             evidence,
             priority: Some(priority_of(&metadata)),
             metadata,
@@ -189,20 +195,12 @@ impl LocalSession {
     }
 
     /// Reserves the memory of a request, if the server makes calls wait for it and may be short of it.
-    async fn reserve(&self, bytes: usize, deadline: Instant) -> Result<Option<MemoryReservation>, RpcError> {
-        let Some(Served { share, .. }) = &self.server else { return Ok(None) };
-        let is_short = || !share.accounts.memory.is_plentiful() && share.limits().when_full() == WhenFull::Wait;
-        if bytes <= SMALL_MESSAGE_BYTES || !is_short() {
+    async fn reserve(&self, bytes: usize, depth: u8, deadline: Instant) -> Result<Option<MemoryReservation>, RpcError> {
+        let Some(Served { share, .. }) = self.server.as_ref().filter(|server| server.share.is_contended()) else {
             return Ok(None);
-        }
-        let mut memory = MemoryReservation::new(share, Until::Processed);
-        if self.is_nested() {
-            memory.force(Use::of_request(bytes), bytes);
-        } else {
-            let acquired = memory.acquire(Use::of_request(bytes), bytes, Rank::NORMAL);
-            timeout_at(deadline, acquired).await.map_err(|_| expired_unsent())?;
-        }
-        Ok(Some(memory))
+        };
+        let reserved = MemoryReservation::of_local_request(share, bytes, depth, self.is_nested());
+        timeout_at(deadline, reserved).await.map_err(|_| expired_unsent())?
     }
 
     /// Returns whether a handler of the same server makes the call. It must not wait for memory that it may hold itself.
@@ -219,8 +217,9 @@ impl LocalSession {
         reserved: Option<MemoryReservation>,
         deadline: Instant,
     ) -> Result<Reply, RpcError> {
+        let depth = call.context().depth();
         let uncounted_bytes = if reserved.is_some() { 0 } else { request_bytes };
-        let permit = self.server.as_ref().map(|server| CallCharge::with_request(&server.share, uncounted_bytes));
+        let permit = self.server.as_ref().map(|server| CallCharge::with_request(&server.share, uncounted_bytes, depth));
         if let Some(server) = &self.server {
             server.link.track(call.context(), Weak::new());
         }
@@ -251,7 +250,7 @@ impl LocalSession {
             }
         };
         let metadata = attempt.as_ref().map_or(&call.metadata, |attempt| &attempt.metadata).clone();
-        let reserved = self.reserve(first.map_or(0, <[u8]>::len), call.start_deadline).await;
+        let reserved = self.reserve(first.map_or(0, <[u8]>::len), call.depth, call.start_deadline).await;
         let stream = match reserved.and_then(|reserved| self.start_stream(call, evidence, metadata, first, reserved)) {
             Ok(stream) => stream,
             Err(refusal) => return Err(error_of(RunningAttempt::run(attempt, async { Err(refusal) }).await)),
@@ -274,7 +273,12 @@ impl LocalSession {
             method_id: call.method_id,
             arrival: Arrival::Streaming(first.map_or(0, <[u8]>::len)),
             time_left: call.deadline.map(|deadline| deadline - now),
-            fields: &Fields { encoding: call.encoding, user: call.forwarded_user.clone(), ..Fields::default() },
+            fields: &Fields {
+                encoding: call.encoding,
+                user: call.forwarded_user.clone(),
+                depth: call.depth,
+                ..Fields::default()
+            },
             evidence,
             priority: Some(priority_of_stream(call, &metadata)),
             metadata,
@@ -285,7 +289,7 @@ impl LocalSession {
         // Raw handlers have no arguments, so all messages are requests.
         let arguments: Body = first.take_if(|_| !admitted.route.raw).unwrap_or_default().into();
         let request_bytes = arguments.len() + admitted.metadata.memory_bytes();
-        let permit = self.server.as_ref().map(|server| server.stream_permit(request_bytes));
+        let permit = self.server.as_ref().map(|server| server.stream_permit(request_bytes, call.depth));
         let permit = permit.transpose().map_err(refused)?;
         drop(reserved);
         self.count_bytes(arguments.len(), 0);
@@ -310,24 +314,14 @@ impl LocalSession {
 
 impl Served {
     /// Returns a guard that exempts a request from the server's memory while a gateway counts it.
-    fn exempt(&self, request_bytes: usize) -> Option<Box<dyn Send + Sync>> {
-        /// The server counts the message and its decoded value.
-        const COPIES: usize = 2;
-        let is_exempt = self.is_counted_by_gateway && request_bytes > SMALL_MESSAGE_BYTES;
-        is_exempt.then(|| Arc::clone(&self.share).exempt(COPIES * request_bytes))
+    fn exempt(&self, request_bytes: usize) -> Option<Exemption> {
+        self.is_counted_by_gateway.then(|| self.share.exempt_behind_gateway(request_bytes))?
     }
 
     /// Counts a streaming call and its memory, or returns the reply that refuses it.
-    fn stream_permit(&self, request_bytes: usize) -> Result<CallCharge, Reply> {
-        let mut permit = CallCharge::new(&self.share, true);
-        let usage = Use::of_request(request_bytes);
-        match self.share.limits().when_full() {
-            WhenFull::Wait if request_bytes <= SMALL_MESSAGE_BYTES => {}
-            WhenFull::Wait => permit.memory.force(usage, request_bytes),
-            WhenFull::Refuse => {
-                permit.memory.add(usage, STREAM_BYTES + request_bytes).map_err(|_| no_memory(&self.share))?;
-            }
-        }
+    fn stream_permit(&self, request_bytes: usize, depth: u8) -> Result<CallCharge, Reply> {
+        let mut permit = CallCharge::new(&self.share, true, depth);
+        permit.memory.count_local_stream(request_bytes).map_err(|_| no_memory(&self.share))?;
         Ok(permit)
     }
 }

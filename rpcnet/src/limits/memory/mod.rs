@@ -5,6 +5,7 @@
 
 mod ledger;
 mod rules;
+mod totals;
 mod traffic;
 
 use std::{
@@ -19,13 +20,15 @@ use std::{
 
 use parking_lot::Mutex;
 
-pub(crate) use ledger::{ConnectionId, HoldingId, Rank, Until};
-pub(crate) use rules::{MemoryLimits, Standing, Use, WhenFull, purpose_of};
+pub(super) use ledger::{Answer, ConnectionId, HoldingId};
+pub(super) use rules::{Claim, Line, MemoryLimits, Standing, WhenFull, purpose_of};
+pub(crate) use rules::{Rank, Until};
+pub(crate) use totals::Use;
+pub(super) use totals::{Cover, Size};
 pub(crate) use traffic::Traffic;
 
-use super::eviction::Client;
+use super::{eviction::Client, stall::StallRule};
 use crate::sys::runtime::{sleep, spawn};
-use ledger::StallRule;
 
 pub(super) type Ledger = ledger::Ledger<Weak<dyn Client>>;
 

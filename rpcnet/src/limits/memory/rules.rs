@@ -1,100 +1,90 @@
 //! Decides whether a connection may use more memory, given the totals of the server, its address and itself.
 //!
-//! A connection may use its [fair share](crate::limits::fair_share) of the budget. One use of memory may depend on
-//! another: a handler with a large request may wait for an upload, and the upload for its response. So each use also has
-//! a *floor*, which is available whatever the other uses take.
+//! A [`Claim`] has three sources, which the ledger tries in this order:
+//!
+//! 1. The connection's [fair share](crate::limits::fair_share) of the budget. Heavy clients take turns in it.
+//! 2. The *reserve* beyond the budget, if the connection holds little of this kind. A message takes at most half of what
+//!    is left, so a smaller one still fits. Light clients therefore do not wait for heavy ones.
+//! 3. The *turn* of its [`Line`]. One line may depend on another: a handler with a large request may wait for an upload,
+//!    for a call to another server that calls back, and for its response. So each line can always move by one message.
 
-use std::ops::Index;
+use std::cmp::Reverse;
 
+use super::totals::{Cover, Size, Totals, Use};
 use crate::limits::fair_share::{LimitUsage, Purpose};
 
-/// The reason for which memory is held.
+/// The holdings that wait behind each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Use {
-    /// The request of a call, until its handler has ended.
-    Request,
-    /// Like `Request`, up to [`SMALL_CALL_BYTES`].
-    SmallRequest,
-    /// An item of a stream of requests that its handler awaits.
-    Item,
-    /// A response or an item that its caller awaits, until it is acknowledged.
-    Response,
-    /// Like `Response`, up to [`SMALL_CALL_BYTES`] or on a lane.
-    SmallResponse,
-    /// Stream data in either direction that its reader has not asked for yet. No call depends on it.
-    Ahead,
-    /// The part of a decoded request that exceeds its message.
-    Decoded,
-    /// The state of a stream, and the metadata of its call.
-    Stream,
-    /// Data that has arrived, and cannot be read yet.
-    Unread,
-    /// The state of a lane, and its incomplete request.
-    Lane,
-    /// No memory, but a part of the requests that the queue of a handler's client limits instead.
-    Queued,
-    /// Like `Queued`, for large requests that a director receives from clients that cannot wait.
-    Forwarded,
+pub(crate) struct Line {
+    pub(super) usage: Use,
+    pub(super) size: Size,
+    /// The number of handlers that wait for the call. The deepest calls go first.
+    pub(super) depth: Reverse<u8>,
 }
 
-impl Use {
-    pub(crate) fn of_request(bytes: usize) -> Self {
-        if bytes <= SMALL_CALL_BYTES { Self::SmallRequest } else { Self::Request }
+impl Line {
+    pub(crate) fn new(usage: Use, size: Size, depth: u8) -> Self {
+        Self { usage, size, depth: Reverse(depth.min(DEPTH_MAX)) }
     }
 
-    pub(crate) fn of_response(bytes: usize) -> Self {
-        if bytes <= SMALL_CALL_BYTES { Self::SmallResponse } else { Self::Response }
+    pub(crate) fn usage(self) -> Use {
+        self.usage
     }
 
-    fn is_exemption(self) -> bool {
-        matches!(self, Self::Queued | Self::Forwarded)
+    pub(super) fn kind(self) -> (Use, Size) {
+        (self.usage, self.size)
     }
+}
+
+/// A request for memory.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Claim {
+    pub(crate) line: Line,
+    /// The size that the holding will have.
+    pub(crate) bytes: usize,
+    /// Less than `bytes` if that is a guess from the calls of other clients, and this one usually needs less.
+    pub(crate) likely_bytes: usize,
+    pub(crate) rank: Rank,
+}
+
+impl Claim {
+    pub(crate) fn new(line: Line, bytes: usize) -> Self {
+        Self { line, bytes, likely_bytes: bytes, rank: Rank::NORMAL }
+    }
+}
+
+/// The position of a waiter within its connection. The smallest goes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Rank {
+    /// A handler that has started.
+    Running,
+    /// The response of a director's worker.
+    Finished,
+    Priority(Reverse<i8>),
+}
+
+impl Rank {
+    pub(crate) const NORMAL: Self = Self::Priority(Reverse(0));
+}
+
+/// The event that ends a holding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Until {
+    /// The server processes the bytes. This is never the client's fault.
+    Processed,
+    /// The client sends or acknowledges the bytes.
+    Transferred,
+    /// A handler responds, or the guess that it will do so soon turns out wrong.
+    Responded,
 }
 
 /// The treatment of work for which there is no memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum WhenFull {
+pub(in crate::limits) enum WhenFull {
     /// Senders wait, and results that exist are delivered.
     Wait,
     /// Requests are refused, and unary responses are discarded. The user has chosen this by setting a maximum.
     Refuse,
-}
-
-/// The bytes that a server, an address or a connection holds for each [`Use`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Totals {
-    by_use: [usize; Use::Forwarded as usize + 1],
-    /// The sum without the exemptions.
-    held: usize,
-}
-
-impl Totals {
-    pub(super) fn add(&mut self, usage: Use, bytes: usize) {
-        self.by_use[usage as usize] += bytes;
-        self.held += if usage.is_exemption() { 0 } else { bytes };
-    }
-
-    pub(super) fn subtract(&mut self, usage: Use, bytes: usize) {
-        self.by_use[usage as usize] -= bytes;
-        self.held -= if usage.is_exemption() { 0 } else { bytes };
-    }
-
-    pub(super) fn held(&self) -> usize {
-        self.held
-    }
-
-    /// Returns the bytes that count towards the budget. A request can have both exemptions.
-    pub(super) fn charged(&self) -> usize {
-        self.held.saturating_sub(self[Use::Queued].max(self[Use::Forwarded]))
-    }
-}
-
-impl Index<Use> for Totals {
-    type Output = usize;
-
-    fn index(&self, usage: Use) -> &usize {
-        &self.by_use[usage as usize]
-    }
 }
 
 /// The settings of a server's memory, in bytes.
@@ -103,7 +93,7 @@ pub(crate) struct MemoryLimits {
     pub(crate) budget: usize,
     pub(crate) connection_max: usize,
     pub(crate) message_max: usize,
-    pub(crate) when_full: WhenFull,
+    pub(in crate::limits) when_full: WhenFull,
 }
 
 /// The position of one connection.
@@ -111,44 +101,48 @@ pub(crate) struct MemoryLimits {
 pub(crate) struct Standing<'a> {
     pub(super) limits: &'a MemoryLimits,
     pub(super) server: &'a Totals,
-    pub(super) beyond_floors: &'a Totals,
     pub(super) address: &'a Totals,
     pub(super) connection: &'a Totals,
 }
 
 impl Standing<'_> {
-    /// Returns whether the connection may take `more` bytes.
+    /// Returns whether the connection's share of the budget has `more` bytes for a claim.
     ///
-    /// For work that can wait, the size does not matter, so that small messages cannot starve large ones. The limits
-    /// are therefore exceeded by up to one message.
-    pub(crate) fn allows(&self, usage: Use, more: usize) -> bool {
+    /// For work that can wait, the size does not matter, so that small messages cannot starve large ones. The budget is
+    /// therefore exceeded by up to one message.
+    pub(super) fn share_has(&self, claim: &Claim, until: Until, more: usize) -> bool {
+        let usage = claim.line.usage;
         match (usage, self.limits.when_full) {
-            (Use::Queued | Use::Lane, _) => true,
-            (Use::Forwarded, _) => self.allows_forwarded(more),
             (Use::Ahead, _) => self.room_ahead(0) > 0,
-            (Use::Response | Use::SmallResponse, _) => self.has_room(usage),
-            (Use::Decoded, WhenFull::Wait) => self.allows_decoded(more),
+            // The handler may hold a lock that other clients wait for.
+            _ if claim.rank == Rank::Running && self.server.in_budget() < self.limits.budget => true,
             (_, WhenFull::Wait) => self.has_room(usage),
+            (Use::Response, WhenFull::Refuse) if until != Until::Responded => self.has_room(usage),
             (_, WhenFull::Refuse) => self.is_within_share(self.charged().with(more), purpose_of(usage)),
         }
     }
 
-    /// Returns whether a unary handler may start, whose response will probably have `bytes`.
-    ///
-    /// The floor also applies under a maximum, which the requests of the waiting handlers can fill.
-    pub(super) fn lets_handler_start(&self, usage: Use, bytes: usize) -> bool {
-        match self.limits.when_full {
-            WhenFull::Wait => self.has_room(usage),
-            WhenFull::Refuse => {
-                self.is_within_share(self.charged().with(bytes), Purpose::New) || self.is_within_floor(usage)
-            }
-        }
+    /// Returns whether the reserve has `more` bytes for a holding in `line`.
+    pub(crate) fn reserve_has(&self, line: Line, more: usize) -> bool {
+        let free = self.free_reserve();
+        self.limits.lends_to(line.usage)
+            && more <= free / MESSAGE_PART
+            && self.connection[line.kind()] <= free.min(self.limits.connection_max) / HOLDER_PART
     }
 
-    /// Returns whether a handler that has started may continue, and so produce its response. Its client's share does
-    /// not matter, because the handler may hold a lock that other clients wait for.
-    pub(super) fn lets_handler_continue(&self, usage: Use) -> bool {
-        self.server.charged() < self.limits.budget || self.server[usage] < self.floor()
+    /// Returns the window that the reserve has for a stream whose reader keeps up, and which holds `own` bytes ahead of
+    /// that reader. Credit leaves half of the reserve to messages.
+    pub(crate) fn reserve_for_window(&self, own: usize) -> usize {
+        let free = self.free_reserve();
+        let others = self.connection.held_for(Use::Ahead).saturating_sub(own);
+        let may_borrow = self.limits.when_full == WhenFull::Wait && others <= free / HOLDER_PART;
+        if may_borrow { free.saturating_sub(self.limits.reserve() / 2) / WINDOW_PART } else { 0 }
+    }
+
+    fn free_reserve(&self) -> usize {
+        let reserve = self.limits.reserve();
+        let of_address = (reserve - reserve / OTHER_ADDRESSES_PART).saturating_sub(self.address.borrowed);
+        reserve.saturating_sub(self.server.borrowed).min(of_address)
     }
 
     /// Returns whether a unary response that needs `more` bytes is delivered.
@@ -162,7 +156,7 @@ impl Standing<'_> {
     /// Returns whether the response of a client that serves may take `more` bytes. The server has asked for it, so a
     /// connection always has room for one.
     pub(crate) fn keeps_response_of_client(&self, more: usize) -> bool {
-        let is_first = self.connection[Use::Item] + more <= self.limits.message_max;
+        let is_first = self.connection.held_for(Use::Item) + more <= self.limits.message_max;
         self.keeps_result(more) || is_first && self.limits.when_full == WhenFull::Wait
     }
 
@@ -170,7 +164,7 @@ impl Standing<'_> {
     pub(crate) fn room_ahead(&self, own: usize) -> usize {
         let limit = self.limits.budget - self.limits.budget / NEEDED_PART;
         let free = limit.saturating_sub(self.server.charged().saturating_sub(own));
-        let others_of = |totals: &Totals| totals[Use::Ahead].saturating_sub(own);
+        let others_of = |totals: &Totals| totals.held_for(Use::Ahead).saturating_sub(own);
         let has_room = others_of(self.connection) < self.limits.connection_max / CONNECTION_AHEAD_PART
             && LimitUsage::address_may_grow(others_of(self.address), free);
         if has_room { free / STREAM_AHEAD_PART } else { 0 }
@@ -178,7 +172,8 @@ impl Standing<'_> {
 
     /// Returns whether a stream that holds `own` bytes ahead of its reader may add to them.
     pub(crate) fn allows_more_ahead(&self, own: usize) -> bool {
-        own < self.room_ahead(own) && self.connection[Use::Ahead] <= self.limits.connection_max / CONNECTION_AHEAD_PART
+        own < self.room_ahead(own)
+            && self.connection.held_for(Use::Ahead) <= self.limits.connection_max / CONNECTION_AHEAD_PART
     }
 
     /// Returns whether `bytes` that were granted to a reader may count as data ahead, because it has not taken them.
@@ -195,11 +190,11 @@ impl Standing<'_> {
     /// Leaves out the connection's unread data. A burst fills its window before any of it can be read or refused, and
     /// that window can exceed a small budget.
     fn towards_excess(&self) -> LimitUsage {
-        let unread = if self.limits.when_full == WhenFull::Wait { self.connection[Use::Unread] } else { 0 };
+        let unread = if self.limits.when_full == WhenFull::Wait { self.connection.held_for(Use::Unread) } else { 0 };
         self.charged().without(LimitUsage::default().with(unread))
     }
 
-    /// Returns the bytes that count towards the budget.
+    /// Returns the bytes that no other limit covers.
     pub(crate) fn charged(&self) -> LimitUsage {
         self.usage(Totals::charged)
     }
@@ -209,9 +204,13 @@ impl Standing<'_> {
         self.usage(Totals::held)
     }
 
+    pub(crate) fn has_large_request(&self) -> bool {
+        [Size::Medium, Size::Large].into_iter().any(|size| self.connection[(Use::Request, size)] > 0)
+    }
+
     /// Returns the bytes of one use.
     pub(crate) fn held_for(&self, usage: Use) -> LimitUsage {
-        self.usage(|totals| totals[usage])
+        self.usage(|totals| totals.held_for(usage))
     }
 
     pub(crate) fn is_within_share(&self, usage: LimitUsage, purpose: Purpose) -> bool {
@@ -221,32 +220,24 @@ impl Standing<'_> {
 
     fn has_room(&self, usage: Use) -> bool {
         // Data ahead of a paused reader stays for any time, so it must not use up the share of its connection.
-        let needed = self.charged().without(LimitUsage { server: 0, ..self.held_for(Use::Ahead) });
-        self.is_within_share(needed.with(1), purpose_of(usage)) || self.is_within_floor(usage)
+        let needed = self.charged().without(self.held_for(Use::Ahead));
+        self.is_within_share(LimitUsage { server: self.server.in_budget(), ..needed }.with(1), purpose_of(usage))
     }
 
-    pub(crate) fn is_within_floor(&self, usage: Use) -> bool {
-        let own_excess = self.address[usage].saturating_sub(self.limits.floor_of_address());
-        let excess_of_others = LimitUsage { server: self.beyond_floors[usage] - own_excess, ..LimitUsage::default() };
-        let held = self.held_for(usage).without(excess_of_others).with(1);
-        held.connection <= self.limits.connection_max.div_ceil(FLOOR_PART)
-            && held.is_fair(self.floor(), 1, Purpose::New)
-    }
-
-    fn floor(&self) -> usize {
-        self.limits.budget.div_ceil(FLOOR_PART)
-    }
-
-    /// A request that has arrived cannot wait while it is decoded. So it may exceed the budget, which then holds back
-    /// the next requests.
-    fn allows_decoded(&self, more: usize) -> bool {
-        let alone = LimitUsage::default().with(self.connection[Use::Decoded] + more);
+    /// Returns whether a request that is being decoded may take `more` bytes. It cannot wait, so it may exceed the
+    /// budget, which then holds back the next requests.
+    pub(crate) fn allows_decoded(&self, more: usize) -> bool {
+        if self.limits.when_full == WhenFull::Refuse {
+            return self.is_within_share(self.charged().with(more), Purpose::Existing);
+        }
+        let alone = LimitUsage::default().with(self.connection.held_for(Use::Overhead) + more);
         let ceiling = self.limits.budget.saturating_add(self.limits.budget / 2);
-        self.is_within_share(alone, Purpose::Existing) && self.server.charged() + more <= ceiling
+        self.is_within_share(alone, Purpose::Existing) && self.server.in_budget() + more <= ceiling
     }
 
-    fn allows_forwarded(&self, more: usize) -> bool {
-        let forwarded = self.held_for(Use::Forwarded).with(more);
+    /// Returns whether a director's queue may cover `more` bytes of requests that are still arriving.
+    pub(crate) fn allows_forwarded(&self, more: usize) -> bool {
+        let forwarded = self.usage(|totals| totals.covered[Cover::Forwarding as usize]).with(more);
         forwarded.server / FORWARDED_BUDGETS <= self.limits.budget
             && forwarded.connection / FORWARDED_BUDGETS <= self.limits.connection_max
     }
@@ -262,14 +253,23 @@ impl MemoryLimits {
         self.connection_max / 4
     }
 
-    /// Returns the most that one address takes from the floor of the others, however much it holds.
-    pub(super) fn floor_of_address(&self) -> usize {
-        self.budget / FLOOR_PART / 4 * 3
+    fn reserve(&self) -> usize {
+        let eighths = match self.when_full {
+            WhenFull::Wait => RESERVE_EIGHTHS,
+            WhenFull::Refuse => 1,
+        };
+        self.budget / 8 * eighths
     }
 
-    /// Returns the memory that stalled calls may keep while others wait. It is half a floor.
+    /// Returns whether a use may exceed the budget. Under a maximum, only responses may, because the requests of their
+    /// handlers can fill it.
+    pub(super) fn lends_to(&self, usage: Use) -> bool {
+        usage == Use::Response || self.when_full == WhenFull::Wait && usage != Use::Ahead
+    }
+
+    /// Returns the memory that stalled calls may keep while others wait.
     pub(super) fn stalled_max(&self) -> usize {
-        self.budget / FLOOR_PART / 2
+        self.budget / STALLED_PART
     }
 
     /// When the server's usage reaches twice the budget, an address may use a quarter of the budget. This share shrinks
@@ -283,14 +283,29 @@ impl MemoryLimits {
 
 /// Returns whether a use belongs to new work, or to work in progress.
 pub(crate) fn purpose_of(usage: Use) -> Purpose {
-    if matches!(usage, Use::Item | Use::Unread | Use::Decoded) { Purpose::Existing } else { Purpose::New }
+    if matches!(usage, Use::Item | Use::Unread) { Purpose::Existing } else { Purpose::New }
 }
 
-/// The size up to which a message has a floor and a line of its own, so that it does not wait behind large ones.
-const SMALL_CALL_BYTES: usize = 128 * 1024;
+/// The greatest depth with a line of its own.
+pub(super) const DEPTH_MAX: u8 = 15;
 
-/// Each floor is the budget divided by this number.
-const FLOOR_PART: usize = 8;
+/// The size of the reserve, in eighths of the budget. With the turns, a server stays within 1.5 budgets.
+const RESERVE_EIGHTHS: usize = 3;
+
+/// One address leaves the reserve divided by this number to the others.
+const OTHER_ADDRESSES_PART: usize = 4;
+
+/// One message may take the free reserve divided by this number.
+const MESSAGE_PART: usize = 2;
+
+/// A connection may borrow while it holds at most the free reserve divided by this number, of the same kind.
+const HOLDER_PART: usize = 8;
+
+/// One window may take the free part of the reserve for credit divided by this number.
+const WINDOW_PART: usize = 16;
+
+/// Stalled calls may keep the budget divided by this number.
+const STALLED_PART: usize = 16;
 
 /// Data ahead of its reader leaves the budget divided by this number free.
 const NEEDED_PART: usize = 4;
@@ -301,7 +316,7 @@ const CONNECTION_AHEAD_PART: usize = 4;
 /// One stream may take the free room for data ahead divided by this number.
 const STREAM_AHEAD_PART: usize = 8;
 
-/// The exemption of forwarded requests, as a multiple of the budget. By default, a client's queue fits into it.
+/// The cover of forwarded requests, as a multiple of the budget. By default, a client's queue fits into it.
 const FORWARDED_BUDGETS: usize = 2;
 
 #[cfg(test)]

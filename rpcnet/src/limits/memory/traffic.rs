@@ -21,12 +21,11 @@ impl Traffic {
     /// Returns the bytes that count as progress for memory of this use.
     pub(super) fn progress_of(self, usage: Use) -> usize {
         match usage {
-            Use::Request | Use::SmallRequest | Use::Item => self.received,
-            // A stream waits for its client only while it sends a refusal.
-            Use::Response | Use::SmallResponse | Use::Stream => self.sent,
-            // A lane is not read while its responses wait.
-            Use::Lane => self.received.saturating_add(self.sent),
-            Use::Ahead | Use::Decoded | Use::Unread | Use::Queued | Use::Forwarded => 0,
+            Use::Request | Use::Item => self.received,
+            Use::Response => self.sent,
+            // A lane is not read while its responses wait, and a stream may have to send a refusal.
+            Use::Overhead => self.received.saturating_add(self.sent),
+            Use::Unread | Use::Ahead => 0,
         }
     }
 }

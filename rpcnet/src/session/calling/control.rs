@@ -9,7 +9,7 @@ use super::{Shared, admission::Pools, lane::Lane};
 use crate::{
     RpcError,
     carrier::{FrameReceiver, SendStream},
-    proto::{Frame, FrameKind, GoAway, Grant, Outlooks, ProtocolError, read_bytes},
+    proto::{Frame, FrameKind, GoAway, Grant, Outlooks, ProtocolError, Unused, read_bytes},
     sys::Latch,
 };
 
@@ -59,6 +59,7 @@ fn apply(Frame { kind, payload }: &Frame, shared: &Shared, pools: Option<&Pools>
             shared.permits.close();
         }
         FrameKind::Credit => shared.credit.grants.on_grant(Grant::read(payload)?),
+        FrameKind::Unused => shared.credit.grants.on_unused(Unused::read(payload)?),
         FrameKind::Allowance => shared.credit.grants.set_allowance(read_bytes(*kind, payload)?),
         FrameKind::Offer => pools()?.on_offer(payload)?,
         FrameKind::Outlook => {

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use crate::{
+    Context, RpcError,
     call::{ClientMemory, StreamingCall},
     carrier::{
-        Path, Windows,
+        FrameReceiver, Path, Windows,
         credit::{Credits, Receiver, WindowPool},
     },
     channel::RequestCredit,
-    proto::{Flow, Hello},
+    proto::{Flow, Grant, Hello, ResponseHead},
 };
 
 /// The state of credit on one connection.
@@ -42,6 +43,27 @@ impl Credit {
         }
     }
 
+    /// Lets the server send a response that it holds back, as soon as the forwarded call `paced_by` has memory for it.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of the stream if it fails meanwhile.
+    pub(super) async fn accept_response(
+        &self,
+        head: &ResponseHead,
+        frames: &mut FrameReceiver,
+        paced_by: Option<&Context>,
+    ) -> Result<(), RpcError> {
+        let (Flow::Waiting(bytes), Some(call)) = (head.fields.flow, paced_by) else { return Ok(()) };
+        tokio::select! {
+            biased;
+            () = call.accept_response(bytes as usize) => {}
+            error = frames.failed() => return Err(error),
+        }
+        self.grants.send(Grant::new(frames.position().0, u64::MAX));
+        Ok(())
+    }
+
     /// Returns the rules for the requests of a streaming call. `send_buffer_bytes` is the size of the carrier's buffer.
     pub(super) fn of_requests(&self, call: &StreamingCall, send_buffer_bytes: usize) -> RequestCredit<'_> {
         match (self.server.obeys_credit(), self.server.limits_requests()) {
@@ -63,6 +85,9 @@ impl Credit {
         let mut receiver = Receiver::new(&self.grants, (stream, 0), memory, self.windows, self.path.min_rtt());
         if self.pool.is_plentiful() {
             receiver.open();
+        } else {
+            // This asks the other streams for their unused credit.
+            receiver.report(false);
         }
         let flow = Flow::Credit(u32::try_from(receiver.window()).unwrap_or(u32::MAX));
         (Some(receiver), flow)

@@ -2,10 +2,12 @@
 
 use bytes::Bytes;
 
-use super::{CallPermit, Connection, ResponseFuture, duplex::ResponseMemory, stream_head};
+use super::{
+    CallPermit, Connection, ResponseFuture, duplex::ResponseMemory, silent_error, stream_head, unsent::UnsentPermit,
+};
 use crate::{
     Executed, RpcError,
-    call::{Response, UnaryCall, deadline_exceeded, expired_unsent},
+    call::{Phase, Response, UnaryCall, deadline_exceeded, expired_unsent},
     carrier::{FrameReceiver, SendStream},
     codec::compress,
     error::executed_by,
@@ -20,9 +22,27 @@ impl Connection {
         error.is_budget_full() && error.executed() == Executed::No && self.shared.credit.limits_requests()
     }
 
+    /// Waits until a request of `bytes` may be encoded.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Connection::acquire`], and if a cluster should take the call away from this silent worker.
+    pub(super) async fn room_to_encode(
+        &self,
+        call: &UnaryCall,
+        bytes: usize,
+    ) -> Result<Option<UnsentPermit>, RpcError> {
+        call.timeline.enter(Phase::Permit);
+        tokio::select! {
+            biased;
+            permit = self.unless_closed(call.deadline, self.unsent.acquire(call, bytes)) => permit,
+            () = self.health().overdue(), if self.worker.get().is_some() => Err(silent_error()),
+        }
+    }
+
     pub(super) fn submit_large<'a>(
         &'a self,
-        permit: CallPermit<'a>,
+        (permit, unsent): (CallPermit<'a>, Option<UnsentPermit>),
         call: &'a UnaryCall,
         fields: Fields,
         message: Bytes,
@@ -30,7 +50,7 @@ impl Connection {
         self.check_request_size(message.len())?;
         Ok(ResponseFuture::large(async move {
             let _permit = permit;
-            self.call_large(call, fields, message).await
+            self.call_large(call, fields, message, unsent).await
         }))
     }
 
@@ -39,7 +59,13 @@ impl Connection {
     /// # Cancel safety
     ///
     /// If the future is dropped, the stream is reset, which cancels the call on the server.
-    async fn call_large(&self, call: &UnaryCall, fields: Fields, message: Bytes) -> Result<Response, RpcError> {
+    async fn call_large(
+        &self,
+        call: &UnaryCall,
+        fields: Fields,
+        message: Bytes,
+        unsent: Option<UnsentPermit>,
+    ) -> Result<Response, RpcError> {
         let flow = self.shared.credit.flow_of_request(message.len(), call.waits_for_memory());
         let (message, compression) = compress(message, self.shared.compression);
         let fields = Fields { compression, flow, ..fields };
@@ -62,11 +88,11 @@ impl Connection {
                 // The handler cannot run without its request.
                 executed = Executed::No;
                 if let Some(refusal) = read_permission(&mut frames).await? {
-                    return self.read_message(refusal, &mut frames).await;
+                    return self.read_message(call, refusal, &mut frames).await;
                 }
                 executed = Executed::Maybe;
             }
-            self.exchange(&mut frames, send, message).await
+            self.exchange(call, (&mut frames, send), message, unsent).await
         };
         let response =
             timeout_at(call.deadline, exchange).await.unwrap_or_else(|_| Err(deadline_exceeded(Executed::Maybe)));
@@ -77,12 +103,13 @@ impl Connection {
 
     async fn exchange(
         &self,
-        frames: &mut FrameReceiver,
-        mut send: SendStream,
+        call: &UnaryCall,
+        (frames, mut send): (&mut FrameReceiver, SendStream),
         message: Bytes,
+        mut unsent: Option<UnsentPermit>,
     ) -> Result<Response, RpcError> {
         let (response, sent_all) = {
-            let reading = async { self.read_message(read_head(frames).await?, frames).await };
+            let reading = async { self.read_message(call, read_head(frames).await?, frames).await };
             tokio::pin!(reading);
             // The response may arrive before the whole request was sent. If the server rejects the call after reading
             // its header, it stops reading, and sending fails.
@@ -90,6 +117,14 @@ impl Connection {
                 biased;
                 response = &mut reading => (response?, false),
                 sent = send.message(message) => match sent {
+                    Ok(()) if unsent.as_ref().is_some_and(UnsentPermit::is_contended) => tokio::select! {
+                        biased;
+                        response = &mut reading => (response?, true),
+                        () = send.acknowledged() => {
+                            unsent.take();
+                            (reading.await?, true)
+                        }
+                    },
                     Ok(()) => (reading.await?, true),
                     Err(error) => (reading.await.map_err(|_| error)?, false),
                 }
@@ -101,13 +136,19 @@ impl Connection {
         Ok(response)
     }
 
-    async fn read_message(&self, head: ResponseHead, frames: &mut FrameReceiver) -> Result<Response, RpcError> {
+    async fn read_message(
+        &self,
+        call: &UnaryCall,
+        head: ResponseHead,
+        frames: &mut FrameReceiver,
+    ) -> Result<Response, RpcError> {
         let bytes_max = self.shared.response_bytes_max;
         let mut memory = ResponseMemory::new(self.shared.share.as_ref());
-        let message = frames
-            .message(bytes_max, |bytes| memory.add(bytes))
-            .await
-            .map_err(|error| error.with_executed(executed_by(head.status)))?;
+        let reading = async {
+            self.shared.credit.accept_response(&head, frames, call.paced_by.as_ref()).await?;
+            frames.message(bytes_max, |bytes| memory.add(bytes)).await
+        };
+        let message = reading.await.map_err(|error| error.with_executed(executed_by(head.status)))?;
         Response::from_stream(head, message, self.shared.compression, bytes_max)
     }
 }

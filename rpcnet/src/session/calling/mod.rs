@@ -21,6 +21,7 @@ mod stream_permits;
 mod streaming;
 mod tasks;
 mod unary;
+mod unsent;
 
 use std::{any::Any, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -57,6 +58,7 @@ use duplex::Duplex;
 use lane::LanePool;
 use responses::WaitingStreams;
 use stream_permits::StreamPermits;
+use unsent::UnsentRequests;
 
 /// A connection to one server. It does not reconnect, and does not retry calls. It is closed when its last reference is
 /// dropped, unless this end still serves calls on it.
@@ -64,6 +66,7 @@ use stream_permits::StreamPermits;
 pub struct Connection {
     shared: Arc<Shared>,
     stream_permits: StreamPermits,
+    unsent: UnsentRequests,
     /// The server's pools of slots, if it has any.
     pools: Option<Arc<Pools>>,
     /// A hash of the id of the cluster node that the server belongs to.

@@ -114,11 +114,15 @@ impl Shared {
         let is_needed = || lane.needs_stream(call_id, stream);
         let gave_up = || RpcError::new(ErrorKind::Cancelled, executed_by(head.status), "the caller has given up");
         let mut memory = ResponseMemory::new(self.share.as_ref());
+        let paced_by = lane.paced_by(call_id);
+        let reading = async {
+            self.credit.accept_response(&head, frames, paced_by.as_ref()).await?;
+            let count = |bytes| if is_needed() { memory.add(bytes) } else { Err(gave_up()) };
+            frames.message(self.response_bytes_max, count).await
+        };
         let message = tokio::select! {
             biased;
-            message = frames.message(self.response_bytes_max, |bytes| {
-                if is_needed() { memory.add(bytes) } else { Err(gave_up()) }
-            }) => message,
+            message = reading => message,
             // A server may stop in the middle of the message. This releases the memory of the first part.
             () = until_unneeded(is_needed) => Err(gave_up()),
         };
@@ -190,8 +194,14 @@ mod tests {
         let permits = Arc::new(CallPermits::new(1));
         let lane = Lane::new(Arc::clone(&permits), Arc::default());
         let timers = CallTimers { deadline: Instant::now() + Duration::from_secs(60), wake_at: None };
-        let request =
-            LaneRequest { method_id: 1, timers, time_left_ms: 60_000, fields: &Fields::default(), message: &[] };
+        let request = LaneRequest {
+            method_id: 1,
+            timers,
+            time_left_ms: 60_000,
+            fields: &Fields::default(),
+            message: &[],
+            paced_by: None,
+        };
         let permit = permits.try_acquire().expect("it is open");
         let _call = lane.submit(permit, &request, Waker::noop()).expect("it is open");
         lane.exchange(&mut Exchange::default(), &Context::from_waker(Waker::noop())).expect("no responses");

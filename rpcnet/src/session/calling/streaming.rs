@@ -116,7 +116,12 @@ impl Connection {
         let time_left_ms = call.time_left_ms().ok_or_else(expired_unsent)?;
         let encoding = fields.encoding;
         let (credit, flow) = self.shared.credit.of_responses(send.id(), self.shared.share.as_ref());
-        let head = stream_head(StreamKind::Streaming, time_left_ms, call.method_id, Fields { flow, ..fields });
+        let head = stream_head(
+            StreamKind::Streaming,
+            time_left_ms,
+            call.method_id,
+            Fields { flow, depth: call.depth, ..fields },
+        );
         let packets_sent = self.shared.carrier.path().sent();
         let memory = ResponseMemory::new(self.shared.share.as_ref());
         if let Some(lease) = &mut lease {
@@ -131,8 +136,7 @@ impl Connection {
             lease,
             _permit: permit,
         };
-        let source =
-            ResponseSource::Stream { stream: receive, credit: credit.map(Box::new), connection: Box::new(guard) };
+        let source = ResponseSource::Stream { stream: receive, credit, connection: Box::new(guard) };
         let receiver = ResponseReceiver::new(source, self.shared.response_bytes_max).with_attempt(attempt);
         let sink = RequestSink::on_stream(
             (send, self.shared.credit.of_requests(call, self.shared.carrier.send_buffer_bytes())),

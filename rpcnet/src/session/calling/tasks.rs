@@ -193,6 +193,7 @@ impl Connection {
         Ok(Arc::new(Self {
             shared,
             stream_permits,
+            unsent: Default::default(),
             node: hello.node(),
             login,
             opened_at,

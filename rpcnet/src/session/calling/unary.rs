@@ -10,16 +10,24 @@ use std::{
 use super::{
     CallPermit, Connection, ResponseFuture,
     lane::{CallTimers, LaneRequest},
+    unsent::UnsentPermit,
 };
 use crate::{
-    Executed, Metadata, RpcError,
+    Context, Executed, Metadata, RpcError,
     call::{AnyRequest, Encode, Phase, Response, UnaryCall, expired_unsent},
     codec::Scratch,
     interceptors::{AttemptInterceptors, Call, RunningAttempt},
-    proto::{LANE_MESSAGE_BYTES_MAX, Status},
+    proto::{Fields, LANE_MESSAGE_BYTES_MAX, Status},
     reflection::internal::Check,
     sys::runtime::{Instant, is_elsewhere},
 };
+
+/// The result of encoding a request.
+enum Submitted<'a> {
+    Sent(ResponseFuture<'a>),
+    /// The request has this size, and was discarded because too many others are unsent.
+    Postponed(CallPermit<'a>, usize),
+}
 
 impl Connection {
     /// Encodes the request and appends it to a lane, which is a stream that many calls share. `now` is the current
@@ -64,14 +72,15 @@ impl Connection {
             },
         };
         let metadata = attempt.as_ref().map_or(&call.metadata, |attempt| &attempt.metadata);
-        let mut permit = Some(permit);
-        // The request is encoded and sent within one poll, because the scratch buffer must be returned on the thread
-        // that it was taken from.
-        let sent = poll_fn(move |cx| match permit.take() {
-            Some(permit) => Poll::Ready(self.submit(permit, (call, metadata), &*request, (now, wake_at), cx.waker())),
-            None => Poll::Pending,
-        });
-        match (sent.await, attempt) {
+        let sent = match self.submit_now((permit, None), (call, metadata), request, (now, wake_at)).await {
+            Ok(Submitted::Sent(response)) => Ok(response),
+            // This future is boxed, because few calls are postponed.
+            Ok(Submitted::Postponed(permit, bytes)) => {
+                Box::pin(self.submit_later(permit, (call, metadata), request, bytes)).await
+            }
+            Err(error) => Err(error),
+        };
+        match (sent, attempt) {
             (sent, None) => sent,
             (Ok(response), Some(attempt)) => Ok(response.intercepted(attempt)),
             (Err(error), Some(attempt)) => {
@@ -138,36 +147,85 @@ impl Connection {
         Ok((attempt, permit, call.timeline.enter(Phase::Response)))
     }
 
+    /// Encodes and sends the request within one poll, because the scratch buffer must be returned on the thread that it
+    /// was taken from.
+    #[inline]
+    fn submit_now<'a>(
+        &'a self,
+        permits: (CallPermit<'a>, Option<UnsentPermit>),
+        call: (&'a UnaryCall, &Metadata),
+        request: AnyRequest<'_>,
+        times: (Instant, Option<Instant>),
+    ) -> impl Future<Output = Result<Submitted<'a>, RpcError>> {
+        let mut permits = Some(permits);
+        poll_fn(move |cx| match permits.take() {
+            Some(permits) => Poll::Ready(self.submit(permits, call, &*request, times, cx.waker())),
+            None => Poll::Pending,
+        })
+    }
+
+    /// Encodes and sends a postponed request of `bytes` when it is its turn.
+    async fn submit_later<'a>(
+        &'a self,
+        mut permit: CallPermit<'a>,
+        (call, metadata): (&'a UnaryCall, &Metadata),
+        request: AnyRequest<'_>,
+        mut bytes: usize,
+    ) -> Result<ResponseFuture<'a>, RpcError> {
+        loop {
+            let unsent = self.room_to_encode(call, bytes).await?;
+            let now = call.timeline.enter(Phase::Response);
+            match self.submit_now((permit, unsent), (call, metadata), request, (now, None)).await? {
+                Submitted::Sent(response) => return Ok(response),
+                Submitted::Postponed(returned, size) => (permit, bytes) = (returned, size),
+            }
+        }
+    }
+
     fn submit<'a>(
         &'a self,
-        permit: CallPermit<'a>,
+        (permit, unsent): (CallPermit<'a>, Option<UnsentPermit>),
         (call, metadata): (&'a UnaryCall, &Metadata),
         request: &dyn Encode,
         (now, wake_at): (Instant, Option<Instant>),
         waker: &Waker,
-    ) -> Result<ResponseFuture<'a>, RpcError> {
+    ) -> Result<Submitted<'a>, RpcError> {
         let time_left_ms = call.time_left_ms(now).ok_or_else(expired_unsent)?;
         let fields = self.request_fields(call.schema, metadata, call.encoding, call.forwarded_user.clone())?;
+        let fields = Fields { depth: call.depth, pacing: call.paced_by.as_ref().map(Context::pacing), ..fields };
         if let Some(message) = request.large() {
-            return self.submit_large(permit, call, fields, message);
+            return self.submit_large((permit, None), call, fields, message).map(Submitted::Sent);
         }
         let mut scratch = Scratch::take();
         request.encode(fields.encoding, &mut scratch.bytes)?;
-        if scratch.bytes.len() > LANE_MESSAGE_BYTES_MAX || call.waits_for_memory() {
-            return self.submit_large(permit, call, fields, scratch.freeze());
+        let bytes = scratch.bytes.len();
+        self.check_request_size(bytes)?;
+        if bytes > LANE_MESSAGE_BYTES_MAX || call.waits_for_memory() {
+            let needs_room = bytes > LANE_MESSAGE_BYTES_MAX && !call.is_late();
+            let unsent = unsent.or_else(|| needs_room.then(|| self.unsent.try_acquire(call, bytes))?);
+            if needs_room && unsent.is_none() {
+                return Ok(Submitted::Postponed(permit, bytes));
+            }
+            return self.submit_large((permit, unsent), call, fields, scratch.freeze()).map(Submitted::Sent);
         }
-        self.check_request_size(scratch.bytes.len())?;
         let method_id = call.method_id;
         let timers = CallTimers { deadline: call.deadline, wake_at };
-        let request = LaneRequest { method_id, timers, time_left_ms, fields: &fields, message: &scratch.bytes };
+        let request = LaneRequest {
+            method_id,
+            timers,
+            time_left_ms,
+            fields: &fields,
+            message: &scratch.bytes,
+            paced_by: call.paced_by.as_ref(),
+        };
         let call = self.shared.lanes.pick().submit(permit, &request, waker)?;
         if call.is_concurrent() {
             self.shared.lanes.record_overlap();
         }
         if is_elsewhere(&self.runtime) {
-            return Ok(ResponseFuture::with_timer(call, timers));
+            return Ok(Submitted::Sent(ResponseFuture::with_timer(call, timers)));
         }
-        Ok(ResponseFuture::on_lane(call))
+        Ok(Submitted::Sent(ResponseFuture::on_lane(call)))
     }
 }
 

@@ -17,7 +17,7 @@ use crate::{
     carrier::{FrameReceiver, SendStream, path::PING_INTERVAL},
     lifecycle::ServerPhase,
     limits::{Charge, RateLimiter, Refusal},
-    proto::{Frame, FrameKind, GoAway, Grant, Hello, VERSION, bytes_frame, put_frame},
+    proto::{Frame, FrameKind, GoAway, Grant, Hello, Unused, VERSION, bytes_frame, put_frame},
 };
 
 /// Serves the stream until it fails. It must stay open, because its end would end the connection.
@@ -74,6 +74,7 @@ pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send
             () = session.has_uploaded.notified(), if allowance.is_none() => allowance = grant_allowance(session, &mut out),
             frame = next_frame(&mut frames, pings.next_permitted()), if !ended && !is_backlogged => match frame? {
                 Some(Frame { kind: FrameKind::Credit, payload }) => session.credits.on_grant(Grant::read(&payload)?),
+                Some(Frame { kind: FrameKind::Unused, payload }) => session.credits.on_unused(Unused::read(&payload)?),
                 Some(Frame { kind: FrameKind::Ping, payload }) => {
                     put_frame(&mut out, FrameKind::Pong, &payload);
                     pings.record();

@@ -11,7 +11,7 @@ use crate::{
     carrier::{FrameReceiver, SendStream},
     codec::{Body, decompress},
     dispatch::AdmittedCall,
-    limits::{CallCharge, CallState, MemoryReservation, Rank, Until, Use, Wait},
+    limits::{ArrivingMessage, CallCharge, CallState, Exemption, MemoryReservation, Rank, Until, Use, Wait},
     proto::{Compression, Flow, FrameKind, Status, UNANNOUNCED_BYTES_MAX, frame_header},
     service::Reply,
 };
@@ -52,7 +52,7 @@ impl<'a> FirstMessage<'a> {
         &self,
         (frames, send): (&mut FrameReceiver, &mut SendStream),
         mut permit: CallCharge,
-        forwarded: &mut MemoryReservation,
+        forwarded: &mut Exemption,
     ) -> Result<Result<(Body, CallCharge), Reply>, RpcError> {
         let session = self.session;
         permit.memory.set_until(Until::Transferred);
@@ -98,44 +98,32 @@ impl<'a> FirstMessage<'a> {
         frames: &mut FrameReceiver,
         send: &mut SendStream,
         memory: &mut MemoryReservation,
-        forwarded: &mut MemoryReservation,
+        forwarded: &mut Exemption,
     ) -> Result<Body, RpcError> {
         let share = &self.session.share;
-        let mut uncounted = 0;
+        let mut unannounced = 0;
         match self.flow {
             Flow::Waiting(size) => {
                 self.wait_for_memory(size as usize, frames, memory).await?;
                 send.send(Bytes::copy_from_slice(&frame_header(FrameKind::Continue, 0))).await?;
             }
-            Flow::Size(size) if share.can_wait() => {
-                let size = self.checked(size as usize)?;
-                memory.grow_to(Use::of_request(size), size)?;
-            }
+            Flow::Size(size) => memory.expect_request(self.checked(size as usize)?)?,
             _ if frames.read_ahead.is_some() => {
-                count_as_awaited(memory);
-                let size = incoming::announced_size(share, frames).await?;
-                uncounted = if share.can_wait() { UNANNOUNCED_BYTES_MAX } else { 0 };
-                if let Some(size) = size.filter(|_| share.can_wait()) {
-                    memory.release();
+                memory.await_data();
+                unannounced = UNANNOUNCED_BYTES_MAX;
+                if let Some(size) = incoming::announced_size(share, frames).await? {
                     self.wait_for_memory(size, frames, memory).await?;
                     frames.grant_message(size);
                 }
             }
             _ => {}
         }
-        let is_forwarded = self.is_forwarded && !share.can_wait();
-        let usage = |bytes| {
-            if is_forwarded {
-                // The requests of a burst arrive interleaved, so none of them reaches the director's queue early.
-                forwarded.resize_if_allowed(Use::Forwarded, bytes);
-            }
-            Use::of_request(bytes)
-        };
-        count_as_awaited(memory);
-        incoming::message(share, frames, memory, uncounted, usage).await?.ok_or_else(|| FrameKind::End.unexpected())
+        memory.await_data();
+        let arriving = ArrivingMessage::request(memory, unannounced, self.is_forwarded.then_some(forwarded));
+        incoming::message(share, frames, arriving).await?.ok_or_else(|| FrameKind::End.unexpected())
     }
 
-    /// Reserves the memory of the whole message. Waits for it, unless the user has set a maximum.
+    /// Waits until the client may send the whole message.
     async fn wait_for_memory(
         &self,
         size: usize,
@@ -144,13 +132,10 @@ impl<'a> FirstMessage<'a> {
     ) -> Result<(), RpcError> {
         let waiting = CallState::new(self.method, Instant::now(), self.deadline, Wait::Memory);
         let _watched = self.session.share.activity.watch(waiting);
-        let size = self.checked(size)?.max(1);
-        if !self.session.share.can_wait() {
-            return memory.grow_to(Use::of_request(size), size);
-        }
+        let size = self.checked(size)?;
         tokio::select! {
             biased;
-            () = memory.acquire(Use::of_request(size), size, self.rank) => Ok(()),
+            answer = memory.await_request(size, self.rank) => answer,
             error = frames.failed() => Err(error),
         }
     }
@@ -167,19 +152,12 @@ impl<'a> FirstMessage<'a> {
         // The task owns the permit, so that its memory counts until it has ended.
         let task = self.session.host.application.spawn(async move {
             let bytes_max = session.share.limits().message_bytes_max();
-            let reserve = |length: usize| permit.memory.grow_to(Use::of_request(length), length);
+            let reserve = |length: usize| permit.memory.grow_to(Use::Request, length);
             let work = || decompress(message, compression, bytes_max, reserve);
             let message = session.host.run_compression(&session.share, work).await?;
             Ok((message, permit))
         });
         task.await.ok()
-    }
-}
-
-/// Reserves at least one byte, so that the client counts as stalled if it sends nothing.
-fn count_as_awaited(memory: &mut MemoryReservation) {
-    if memory.bytes() == 0 {
-        memory.force(Use::SmallRequest, 1);
     }
 }
 

@@ -12,7 +12,7 @@ use crate::{
         credit::{ReadAhead, Receiver},
     },
     codec::Body,
-    limits::{MemoryReservation, Share, Use, Window},
+    limits::{ArrivingMessage, Share},
     proto::FIRST_CREDIT_BYTES,
 };
 
@@ -22,11 +22,7 @@ impl Session {
         if !self.obeys_credit() {
             return;
         }
-        let (memory, buffered_max) = match self.share.can_wait() {
-            true => (Box::new(Window::new(&self.share)) as _, usize::MAX),
-            // Under a maximum that the user has set, the data counts when it has arrived, and may exceed the maximum.
-            false => (self.request_windows.window(None), FIRST_CREDIT_BYTES),
-        };
+        let (memory, buffered_max) = self.share.request_window(|| self.request_windows.window(None));
         let round_trip = self.carrier.path().min_rtt();
         let mut credit = Receiver::new(&self.credits, frames.position(), memory, self.host.windows, round_trip);
         // The data that has arrived with the head may have used up the first credit.
@@ -60,8 +56,7 @@ pub(super) async fn announced_size(share: &Share, frames: &mut FrameReceiver) ->
     }
 }
 
-/// Reads the next message, or returns `None` after the last one. `memory` grows with it, for the use that `usage`
-/// returns for its size. A message of up to `uncounted` bytes takes none.
+/// Reads the next message, or returns `None` after the last one.
 ///
 /// # Errors
 ///
@@ -69,31 +64,13 @@ pub(super) async fn announced_size(share: &Share, frames: &mut FrameReceiver) ->
 pub(super) async fn message(
     share: &Share,
     frames: &mut FrameReceiver,
-    memory: &mut MemoryReservation,
-    uncounted: usize,
-    mut usage: impl FnMut(usize) -> Use + Send,
+    arriving: ArrivingMessage<'_>,
 ) -> Result<Option<Body>, RpcError> {
-    let reserved = memory.bytes();
-    // A message whose memory was granted cannot be refused for the data before and after it in its buffers.
-    let is_granted = reserved > 1 || uncounted > 0;
-    let granted = if is_granted { reserved.max(uncounted) + SHARED_BYTES_MAX } else { 0 };
-    let memory = Mutex::new(memory);
-    let mut arrived = 0;
-    let count = |bytes| {
-        let mut memory = memory.lock();
-        memory.record_progress(bytes);
-        arrived += bytes;
-        if arrived > granted {
-            return memory.grow_to(usage(arrived), arrived);
-        }
-        if arrived > reserved.max(uncounted) {
-            memory.force(usage(arrived), arrived);
-        }
-        Ok(())
-    };
+    let arriving = Mutex::new(arriving);
+    let count = |bytes| arriving.lock().add(bytes);
     let mut read = pin!(frames.next_message(share.limits().message_bytes_max(), count));
     poll_fn(|cx| match read.as_mut().poll(cx) {
-        Poll::Pending if memory.lock().poll_revoked(cx).is_ready() => Poll::Ready(Err(stalled(share))),
+        Poll::Pending if arriving.lock().memory.poll_revoked(cx).is_ready() => Poll::Ready(Err(stalled(share))),
         polled => polled,
     })
     .await
@@ -107,7 +84,3 @@ pub(super) fn stalled(share: &Share) -> RpcError {
     share.log(REASON, settings);
     RpcError::new(ErrorKind::Overloaded, Executed::Maybe, format!("{REASON}{settings}"))
 }
-
-/// The most that the first and the last buffer of a message add to its size. It is twice s2n-quic's largest buffer, with
-/// the headers of a message of the default maximum.
-const SHARED_BYTES_MAX: usize = 130 * 1024;

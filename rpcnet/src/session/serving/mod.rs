@@ -15,6 +15,7 @@ mod lender;
 mod outlet;
 mod outlooks;
 mod own_stream;
+mod pacing;
 mod requests;
 mod responder;
 mod response_queue;
@@ -25,7 +26,7 @@ mod watch;
 use std::{
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicBool, AtomicUsize, Ordering},
+        atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
@@ -70,8 +71,6 @@ pub(crate) struct Session {
     has_uploaded: Notify,
     drain: Drain,
     duplex: Option<Box<Duplex>>,
-    /// The number of streams on which no request has started, or whose refusal is not acknowledged.
-    unused_streams: AtomicUsize,
     /// Whether a lane has used up its turn in the current poll of the session.
     is_turn_over: AtomicBool,
 }
@@ -117,7 +116,6 @@ impl Session {
             has_uploaded: Notify::new(),
             drain: Drain::default(),
             duplex,
-            unused_streams: AtomicUsize::new(0),
             is_turn_over: AtomicBool::new(false),
             host: Arc::clone(host),
             carrier: Arc::clone(carrier),

@@ -3,20 +3,22 @@
 //!
 //! The client keeps its half of the stream open until it has the response, so a reset means that it cancelled the call.
 
-use std::{future::poll_fn, pin::pin, sync::Arc, task::Poll};
+use std::{future::poll_fn, pin::pin, sync::Arc, task::Poll, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-use super::{Session, first_message::FirstMessage, incoming, request, reserve_reply, streaming::ServedStream};
+use super::{
+    Session, first_message::FirstMessage, incoming, request, reserve_reply, sleep_until_some, streaming::ServedStream,
+};
 use crate::{
-    RpcError,
+    Context, Executed, RpcError,
+    call::{call_cancelled, deadline_exceeded},
     carrier::{FrameReceiver, SendStream},
     codec::Body,
     dispatch::{AdmittedCall, Arrival, DECODING_PAUSE, ReplyFuture, Starter, count_late_refusal, no_memory},
-    lifecycle::CountGuard,
-    limits::{CallCharge, MemoryReservation, SMALL_MESSAGE_BYTES, STREAM_BYTES, Until, Use, WhenFull},
+    limits::{CallCharge, Charge, Exemption, MemoryReservation, Resource, Until},
     proto::{Compression, Flow, FrameKind, RequestHead, put_frame},
     service::Reply,
 };
@@ -59,8 +61,8 @@ pub(super) async fn serve(
     };
     let counted = is_streaming.then(|| session.count_stream());
     // The call counts towards the limits from here on, because a partially received message takes memory as well.
-    let permit = CallCharge::new(&session.share, is_streaming);
-    let mut forwarded = MemoryReservation::new(&session.share, Until::Processed);
+    let permit = CallCharge::new(&session.share, is_streaming, admitted.depth);
+    let mut forwarded = Exemption::of_forwarded(&session.share);
     let read = match admitted.route.raw && is_streaming {
         // Raw handlers have no arguments, so all messages are requests.
         true => Ok((Body::default(), permit)),
@@ -85,11 +87,12 @@ pub(super) async fn serve(
     }
     let call = Starter::new(&session.gate, Instant::now()).queue_unary(admitted, message);
     open.start(call.context());
+    let context = head.fields.pacing.map(|_| call.context().clone());
     let CountedReply(reply, memory) = run(session, &mut frames, call, permit, Arc::clone(&stream)).await;
     drop(forwarded);
     delay_repetition(session, flow, &reply).await;
     let mut memory = memory.unwrap_or_else(|| MemoryReservation::new(&session.share, Until::Transferred));
-    respond(session, frames, send, head.call_id, reply, &mut memory).await.map(|()| None)
+    respond(session, (frames, send), head.call_id, reply, &mut memory, context).await.map(|()| None)
 }
 
 /// Admits a call, and reserves the memory of its stream and its metadata.
@@ -100,22 +103,15 @@ fn admit<'a>(
 ) -> Result<(AdmittedCall<'a>, MemoryReservation), Reply> {
     let share = &session.share;
     let admitted = session.gate.admit(request(head, arrival), Instant::now())?;
-    let metadata_bytes = admitted.metadata.memory_bytes();
-    let bytes = match share.limits().when_full() {
-        // The limit of calls bounds the streams, so that quiet subscriptions take nothing from messages.
-        WhenFull::Wait if metadata_bytes <= SMALL_MESSAGE_BYTES => 0,
-        WhenFull::Wait => metadata_bytes,
-        WhenFull::Refuse => STREAM_BYTES + metadata_bytes,
-    };
-    let mut stream = MemoryReservation::new(share, Until::Processed);
-    stream.add(Use::Stream, bytes).map_err(|_| no_memory(share))?;
+    let stream =
+        MemoryReservation::of_admitted(share, admitted.metadata.memory_bytes()).map_err(|_| no_memory(share))?;
     Ok((admitted, stream))
 }
 
 /// Pauses before a reply after which the client repeats its call at once.
 async fn delay_repetition(session: &Session, flow: Flow, reply: &Reply) {
     if matches!(flow, Flow::Waiting(_)) && reply.is_budget_full() {
-        let _counted = CallCharge::new(&session.share, false);
+        let _counted = CallCharge::new(&session.share, false, 0);
         sleep(DECODING_PAUSE).await;
     }
 }
@@ -129,10 +125,10 @@ async fn refuse(
     refusal: Reply,
 ) -> Result<(), RpcError> {
     session.stop_reading(&mut frames);
-    if let Ok(mut stream) = session.reserve_stream(Use::Stream) {
-        let _unused = CountGuard::begin(&session.unused_streams);
+    if let Ok(mut stream) = MemoryReservation::of_stream(&session.share) {
+        let _unused = Charge::new(&session.share, Resource::UnusedStreams, 1);
         stream.set_until(Until::Transferred);
-        return respond(session, frames, send, call_id, refusal, &mut stream).await;
+        return respond(session, (frames, send), call_id, refusal, &mut stream, None).await;
     }
     // This does not wait for an acknowledgement. The task and the receive buffer would otherwise take memory that is not
     // counted, for as long as the client wants.
@@ -171,20 +167,32 @@ async fn run(
     task.reply().await
 }
 
-/// Sends the response, ends the stream, and waits until the client has acknowledged everything.
+/// Sends the response, ends the stream, and waits until the client has acknowledged everything. `paced` is the context
+/// of a call whose large response waits for credit.
 async fn respond(
     session: &Session,
-    frames: FrameReceiver,
-    mut send: SendStream,
+    (mut frames, mut send): (FrameReceiver, SendStream),
     call_id: u32,
     reply: Reply,
     memory: &mut MemoryReservation,
+    paced: Option<Context>,
 ) -> Result<(), RpcError> {
     let reply = reply.bounded(session.response_bytes_max());
-    let mut head = BytesMut::new();
-    reply.head(call_id).put(&mut head, &[]);
+    let (head, pause) = session.head_of(&reply, call_id, send.id(), paced.is_some());
+    let mut encoded = BytesMut::new();
+    head.put(&mut encoded, &[]);
+    send.send(encoded.freeze()).await?;
+    if let Some((pause, context)) = pause.zip(paced) {
+        let limit = context.deadline_instant().map(|deadline| deadline + CANCELLATION_GRACE);
+        tokio::select! {
+            biased;
+            () = pause.wait(memory) => {}
+            _ = frames.failed() => return Err(call_cancelled()),
+            () = Box::pin(sleep_until_some(limit)) => return Err(deadline_exceeded(Executed::Yes)),
+        }
+    }
     let memory = Mutex::new(memory);
-    let last = send_until_last(session, &mut send, head.freeze(), reply.message.into_bytes(), &memory).await?;
+    let last = send_until_last(session, &mut send, reply.message.into_bytes(), &memory).await?;
     unless_revoked(session, &memory, send.message(last)).await?;
     // The frame that stops the client's half then shares a write with the response.
     drop(frames);
@@ -192,7 +200,7 @@ async fn respond(
     Ok(())
 }
 
-/// Sends a response except for the last fragment of its message, which is returned.
+/// Sends the message of a response except for its last fragment, which is returned.
 ///
 /// # Errors
 ///
@@ -200,11 +208,9 @@ async fn respond(
 pub(super) async fn send_until_last(
     session: &Session,
     send: &mut SendStream,
-    head: Bytes,
     message: Bytes,
     memory: &Mutex<&mut MemoryReservation>,
 ) -> Result<Bytes, RpcError> {
-    send.send(head).await?;
     let bytes = message.len();
     let sending = send.send_fragments(message, |bytes| memory.lock().record_progress(bytes));
     let last = unless_revoked(session, memory, sending).await?;
@@ -226,3 +232,6 @@ async fn unless_revoked<T>(
     })
     .await
 }
+
+/// The time after its deadline within which a director cancels a paced call. A reset would hide the cause from it.
+const CANCELLATION_GRACE: Duration = Duration::from_secs(1);

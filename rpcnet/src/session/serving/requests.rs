@@ -22,7 +22,7 @@ use crate::{
     carrier::FrameReceiver,
     codec::{Body, copy_if_small},
     dispatch::QUEUE_BYTES_MAX,
-    limits::{MemoryReservation, Rank, Share, Until, Use, out_of_memory},
+    limits::{ArrivingMessage, MemoryReservation, Share, Until, Use, out_of_memory},
     proto::{Grant, UNANNOUNCED_BYTES_MAX},
 };
 
@@ -52,7 +52,7 @@ pub(super) async fn report_progress(session: &Session, stream: u64, requests: &M
         poll_fn(|cx| requests.poll_progress(seen, cx)).await;
         // Otherwise, the client has not sent its last request.
         if requests.is_up_to_reader() {
-            session.credits.send(Grant { stream, limit: 0, is_awaited: false });
+            session.credits.send(Grant::new(stream, 0));
         }
     }
 }
@@ -65,7 +65,7 @@ async fn read_requests(
 ) -> Result<(), RpcError> {
     let share = &session.share;
     let requests = &handler.requests;
-    let mut memory = MemoryReservation::new(share, Until::Transferred);
+    let mut memory = MemoryReservation::of_call(share, Until::Transferred, handler.context.depth());
     let mut queue_bytes = QUEUE_BYTES_MAX;
     loop {
         if mem::replace(&mut queue_bytes, queue_bytes_of(session, frames)) != queue_bytes {
@@ -78,18 +78,17 @@ async fn read_requests(
         match read {
             // Small messages are copied, because the handler may keep them, and each would keep a whole packet buffer
             // allocated.
-            Ok(Some((message, usage))) => {
+            Ok(Some(message)) => {
                 session.message_bytes.add(message.len(), 0);
                 requests.push_with_overhead(copy_if_small(message.into_bytes()), frames.take_skipped());
                 // A large message counts until the handler takes it. Smaller ones are bounded by the size of the queue.
                 if memory.bytes() >= queue_bytes {
                     memory.set_until(Until::Processed);
-                    let was_awaited = usage == Use::Item && share.can_wait();
-                    if was_awaited && timeout(TAKING_TIME, requests.room()).await.is_err() {
+                    if memory.is_awaited_item() && timeout(TAKING_TIME, requests.room()).await.is_err() {
                         memory.count_as_ahead();
                     }
-                    requests
-                        .keep_until_read(mem::replace(&mut memory, MemoryReservation::new(share, Until::Transferred)));
+                    let next = memory.sibling(Until::Transferred);
+                    requests.keep_until_read(mem::replace(&mut memory, next));
                 }
                 memory.release();
             }
@@ -109,29 +108,31 @@ async fn read_requests(
 
 /// Returns the size of the handler's queue. It is not counted, so a stream with a small window gets a small one.
 fn queue_bytes_of(session: &Session, frames: &FrameReceiver) -> usize {
-    let is_narrow = frames.read_ahead.as_ref().is_some_and(|ahead| ahead.credit.window() < 2 * QUEUE_BYTES_MAX);
-    if is_narrow && session.share.can_wait() { UNANNOUNCED_BYTES_MAX } else { QUEUE_BYTES_MAX }
+    let window = frames.read_ahead.as_ref().map(|ahead| ahead.credit.window());
+    if window.is_some_and(|window| session.share.is_narrow(window, QUEUE_BYTES_MAX)) {
+        UNANNOUNCED_BYTES_MAX
+    } else {
+        QUEUE_BYTES_MAX
+    }
 }
 
-/// Reads the next request into `memory`, and returns it with the use of that memory. Returns `None` after the last one.
+/// Reads the next request into `memory`. Returns `None` after the last one.
 async fn read_request(
     session: &Session,
     frames: &mut FrameReceiver,
     handler: &StreamingHandler,
     memory: &mut MemoryReservation,
     queue_bytes: usize,
-) -> Result<Option<(Body, Use)>, RpcError> {
+) -> Result<Option<Body>, RpcError> {
     let share = &session.share;
     let size = if frames.read_ahead.is_some() { incoming::announced_size(share, frames).await? } else { None };
-    let (mut usage, uncounted) = if share.can_wait() { (Use::Ahead, queue_bytes) } else { (Use::Item, 0) };
-    if let Some(size) = size.filter(|size| share.can_wait() && *size > queue_bytes) {
-        if !memory.resize(Use::Ahead, size) {
-            usage = reading_ahead(frames, handler, Box::pin(reserve_for_handler(handler, memory, size))).await?;
+    if let Some(size) = size.filter(|size| *size > queue_bytes) {
+        if !memory.expect_item(size) {
+            reading_ahead(frames, handler, Box::pin(reserve_for_handler(handler, memory, size))).await?;
         }
         frames.grant_message(size);
     }
-    let message = incoming::message(share, frames, memory, uncounted, |_| usage).await?;
-    Ok(message.map(|message| (message, usage)))
+    incoming::message(share, frames, ArrivingMessage::item(memory, queue_bytes)).await
 }
 
 /// Runs `waiting`, and meanwhile takes the data that has credit. Returns the stream's error if it fails first.
@@ -154,26 +155,24 @@ async fn reading_ahead<T>(
     }
 }
 
-/// Reserves the memory of a request that the handler will take, and returns its use.
-async fn reserve_for_handler(handler: &StreamingHandler, memory: &mut MemoryReservation, size: usize) -> Use {
-    let usage = reserve_ahead_or_awaited(handler, memory, size).await;
-    if usage == Use::Ahead || !handler.responses.waits_for_caller() {
-        return usage;
+/// Reserves the memory of a request that the handler will take.
+async fn reserve_for_handler(handler: &StreamingHandler, memory: &mut MemoryReservation, size: usize) {
+    reserve_ahead_or_awaited(handler, memory, size).await;
+    if memory.is_awaited_item() && handler.responses.waits_for_caller() {
+        // A handler that asks for requests through its stream of responses would not take this one.
+        memory.release();
+        handler.requests.ask_reader_again();
+        reserve_ahead_or_awaited(handler, memory, size).await;
     }
-    // A handler that asks for requests through its stream of responses would not take this one.
-    memory.release();
-    handler.requests.ask_reader_again();
-    reserve_ahead_or_awaited(handler, memory, size).await
 }
 
-async fn reserve_ahead_or_awaited(handler: &StreamingHandler, memory: &mut MemoryReservation, size: usize) -> Use {
+async fn reserve_ahead_or_awaited(handler: &StreamingHandler, memory: &mut MemoryReservation, size: usize) {
     while timeout(ROOM_AHEAD_INTERVAL, poll_fn(|cx| handler.requests.poll_awaited(cx))).await.is_err() {
-        if memory.resize(Use::Ahead, size) {
-            return Use::Ahead;
+        if memory.expect_item(size) {
+            return;
         }
     }
-    memory.acquire(Use::Item, size, Rank::NORMAL).await;
-    Use::Item
+    memory.await_item(size).await;
 }
 
 /// Discards the requests after one that was refused, because they would take memory until the stream ends. The handler

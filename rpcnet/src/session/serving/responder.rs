@@ -14,7 +14,7 @@ use crate::{
     carrier::SendStream,
     dispatch::ReplyFuture,
     limits::{CallCharge, MemoryReservation, Refusal, STREAM_BYTES, Until, memory_on_lane},
-    proto::{Compression, LANE_MESSAGE_BYTES_MAX, Status, response_stream_head},
+    proto::{Compression, LANE_MESSAGE_BYTES_MAX, RequestHead, Status, response_stream_head},
     service::Reply,
 };
 
@@ -28,6 +28,8 @@ pub(super) struct Responder {
     /// `None` once the call's id is free.
     permit: Option<CallCharge>,
     context: Context,
+    /// Whether a large response waits for credit.
+    is_paced: bool,
     responded: bool,
 }
 
@@ -35,12 +37,14 @@ impl Responder {
     pub(super) fn new(
         session: &Arc<Session>,
         queue: Arc<ResponseQueue>,
-        (lane_id, call_id): (u64, u32),
+        lane_id: u64,
+        head: &RequestHead,
         context: Context,
         permit: CallCharge,
     ) -> Self {
         let session = Arc::clone(session);
-        Self { session, queue, lane_id, call_id, permit: Some(permit), context, responded: false }
+        let (call_id, is_paced) = (head.call_id, head.fields.pacing.is_some());
+        Self { session, queue, lane_id, call_id, permit: Some(permit), context, is_paced, responded: false }
     }
 
     /// Runs the handler to its end, and sends the response.
@@ -120,9 +124,12 @@ impl Responder {
         memory.set_until(Until::Transferred);
         let mut stream = self.session.carrier.open_send().await?;
         self.session.drain.used_response_stream.store(true, Ordering::Relaxed);
-        let head = response_stream_head(self.lane_id, &reply.head(self.call_id));
-        let last =
-            send_until_last(&self.session, &mut stream, head, reply.message.into_bytes(), &Mutex::new(memory)).await?;
+        let (head, pause) = self.session.head_of(&reply, self.call_id, stream.id(), self.is_paced);
+        stream.send(response_stream_head(self.lane_id, &head)).await?;
+        if let Some(pause) = pause {
+            pause.wait(memory).await;
+        }
+        let last = send_until_last(&self.session, &mut stream, reply.message.into_bytes(), &Mutex::new(memory)).await?;
         // The client may reuse the id and start another call as soon as it has received the end of the response.
         self.queue.free(self.call_id);
         let memory = self.permit.take().map(CallCharge::into_memory);

@@ -111,7 +111,7 @@ pub(super) async fn serve(call: ServedStream<'_>) -> Result<(), RpcError> {
     // The client may still read, for example if only its stream of requests has failed. So the stream is reset only
     // when the sent responses have arrived, if there is memory for them: see `quic::workarounds`.
     let mut memory = MemoryReservation::new(&session.share, Until::Transferred);
-    if was_reset && memory.resize(Use::of_response(in_transit), in_transit) {
+    if was_reset && memory.resize(Use::Response, in_transit) {
         tokio::select! {
             () = poll_fn(|cx| send.poll_acknowledged(cx)) => {}
             () = poll_fn(|cx| memory.poll_revoked(cx)) => {}

@@ -21,7 +21,7 @@ use crate::{
     carrier::{Acceptor, FrameReceiver, SendStream, Stream},
     dispatch::Arrival,
     lifecycle::CountGuard,
-    limits::{MemoryReservation, RateLimiter, STREAM_BYTES, Use, WhenFull},
+    limits::{Charge, MemoryReservation, RateLimiter, Resource},
     proto::{CloseCode, ProtocolError, StreamKind},
     sys::{Gather, yield_task},
 };
@@ -128,7 +128,7 @@ impl<'a> Streams<'a> {
             if let Some(earliest) = earliest {
                 Box::pin(sleep_until(earliest)).await;
             }
-            if session.credits.due_count() > UNSENT_GRANTS_MAX || session.has_many_unused_streams() {
+            if session.credits.due_count() > UNSENT_GRANTS_MAX || session.share.has_many_unused_streams() {
                 Box::pin(session.until_more_streams_fit()).await;
             }
             match acceptor.accept().await {
@@ -192,7 +192,7 @@ fn serve_lane(
     let mut lane = Lane::new(session, frames, send);
     async move {
         let (open, number) = session.open_lane(id, lane.response_queue())?;
-        let Ok(_memory) = (number > UNCOUNTED_LANES).then(|| session.reserve_stream(Use::Lane)).transpose() else {
+        let Ok(_memory) = (number > UNCOUNTED_LANES).then(|| MemoryReservation::of_stream(share)).transpose() else {
             share.disconnect(CloseCode::Stalled, "client disconnected: no memory left for its additional streams");
             return Ok(());
         };
@@ -230,8 +230,8 @@ impl Session {
         if let Poll::Ready(read) = poll!(&mut first) {
             return read;
         }
-        let stream = self.reserve_stream(Use::Stream);
-        let _unused = CountGuard::begin(&self.unused_streams);
+        let stream = MemoryReservation::of_stream(&self.share);
+        let _unused = Charge::new(&self.share, Resource::UnusedStreams, 1);
         // The first packet may have been lost, so even without memory the client gets time to send it again.
         let patience = if stream.is_ok() { self.share.limits().stall_timeout() } else { SILENCE_GRACE };
         if let Ok(read) = timeout(patience, first).await {
@@ -242,23 +242,10 @@ impl Session {
         Err(RpcError::new(ErrorKind::Stream, Executed::No, "no data on a new stream"))
     }
 
-    /// Counts the memory of an idle stream. This fails only at a maximum that the user has set.
-    pub(super) fn reserve_stream(&self, usage: Use) -> Result<MemoryReservation, RpcError> {
-        match self.share.limits().when_full() {
-            WhenFull::Wait => Ok(MemoryReservation::of_server(&self.share, usage, STREAM_BYTES)),
-            WhenFull::Refuse => MemoryReservation::of_stream(&self.share),
-        }
-    }
-
-    fn has_many_unused_streams(&self) -> bool {
-        self.unused_streams.load(Ordering::Relaxed) >= UNUSED_STREAMS_GUARANTEED
-            && !self.share.has_room_for_unused_streams()
-    }
-
     /// Waits until the client has sent the requests of its open streams, and has read their credit or refusals. Its
     /// further streams take less memory in the carrier.
     async fn until_more_streams_fit(&self) {
-        while (self.credits.due_count() > UNSENT_GRANTS_MAX || self.has_many_unused_streams())
+        while (self.credits.due_count() > UNSENT_GRANTS_MAX || self.share.has_many_unused_streams())
             && self.carrier.close_reason().is_none()
         {
             sleep(ACCEPT_INTERVAL).await;
@@ -281,9 +268,7 @@ const ABANDONED_INTERVAL: Duration = Duration::from_millis(1);
 /// from connecting.
 const UNCOUNTED_LANES: usize = 4;
 
-/// The number of streams without a call that a connection may always have. Clients send a request as soon as they
-/// open a stream, but the packets of a burst can arrive in any order.
-const UNUSED_STREAMS_GUARANTEED: usize = 4;
+/// The time in which a stream without memory must deliver its first data.
 const SILENCE_GRACE: Duration = Duration::from_secs(1);
 
 /// The number of streams with unsent credit beyond which no stream is accepted. Only a client that does not read its

@@ -1,15 +1,20 @@
-use std::net::Ipv4Addr;
+use std::{cmp::Reverse, net::Ipv4Addr};
 
 use proptest::prelude::*;
 
-use super::*;
-use crate::limits::memory::WhenFull;
+use super::{
+    lines::TURNS_MAX,
+    stalls::{GUESS_CHECKS, RELEASE_CHECKS},
+    *,
+};
+use crate::limits::memory::{WhenFull, rules::DEPTH_MAX};
 
 const MIB: usize = 1 << 20;
 const BUDGET: usize = 64 * MIB;
 const MESSAGE: usize = 4 * MIB;
 const STALL: StallRule = StallRule { checks: 8, bytes: 1000 };
-const USES: [Use; 5] = [Use::Request, Use::SmallRequest, Use::Item, Use::Response, Use::SmallResponse];
+const USES: [Use; 3] = [Use::Request, Use::Item, Use::Response];
+const RESERVE: usize = BUDGET / 8 * 3;
 
 /// Returns a ledger with `count` connections from `addresses` addresses. The owner of each is its index.
 fn ledger(count: u8, addresses: u8) -> (Ledger<u8>, Vec<ConnectionId>) {
@@ -23,8 +28,77 @@ fn ledger(count: u8, addresses: u8) -> (Ledger<u8>, Vec<ConnectionId>) {
 
 fn ask(ledger: &mut Ledger<u8>, connection: ConnectionId, usage: Use, bytes: usize, until: Until) -> HoldingId {
     let id = ledger.add(connection, until);
-    ledger.wait(id, usage, bytes, Rank::NORMAL);
+    assert_ne!(ledger.claim(id, &claim(usage, bytes, 0)), Answer::Refused);
     id
+}
+
+fn claim(usage: Use, bytes: usize, depth: u8) -> Claim {
+    Claim::new(Line::new(usage, Size::of(bytes), depth), bytes)
+}
+
+/// Returns a ledger whose budget and reserve are as full as single messages can make them, and an unused connection.
+fn full_ledger(usage: Use, addresses: u8) -> (Ledger<u8>, ConnectionId) {
+    let (mut ledger, connections) = ledger(100, addresses);
+    for &connection in &connections[1..] {
+        ask(&mut ledger, connection, usage, MESSAGE, Until::Transferred);
+    }
+    assert!(ledger.is_short());
+    (ledger, connections[0])
+}
+
+#[test]
+fn smaller_messages_do_not_wait_for_any_number_of_larger_ones() {
+    for (usage, addresses) in USES.into_iter().flat_map(|usage| [(usage, 1), (usage, 100)]) {
+        let (mut ledger, light) = full_ledger(usage, addresses);
+        for bytes in [2000, 100_000, MESSAGE / 4] {
+            let id = ask(&mut ledger, light, usage, bytes, Until::Transferred);
+            assert_eq!(ledger.bytes(id), bytes, "{usage:?} from {addresses} addresses");
+        }
+    }
+}
+
+#[test]
+fn guess_from_other_clients_does_not_delay_a_client_with_small_responses() {
+    let (mut ledger, light) = full_ledger(Use::Response, 100);
+    let answers = [MESSAGE, 1000].map(|likely_bytes| {
+        let id = ledger.add(light, Until::Responded);
+        ledger.claim(id, &Claim { likely_bytes, ..claim(Use::Response, MESSAGE, 0) })
+    });
+    assert_eq!(answers, [Answer::Waits, Answer::Granted]);
+}
+
+#[test]
+fn messages_from_the_reserve_do_not_starve_a_large_one() {
+    let (mut ledger, connections) = ledger(3, 3);
+    let first = ledger.add(connections[0], Until::Processed);
+    ledger.set(first, claim(Use::Request, BUDGET, 0).line, BUDGET);
+    let (_, waiting) = fill(&mut ledger, connections[1], Until::Processed);
+    let small = ask(&mut ledger, connections[2], Use::Request, MIB, Until::Processed);
+    ledger.remove(first);
+    assert_eq!([small, waiting].map(|id| ledger.bytes(id)), [MIB, MESSAGE]);
+}
+
+#[test]
+fn nested_calls_get_memory_until_their_callers_have_all_turns() {
+    let (mut ledger, peer) = full_ledger(Use::Request, 100);
+    let mut call = |depth| {
+        let id = ledger.add(peer, Until::Processed);
+        ledger.claim(id, &claim(Use::Request, MESSAGE, depth))
+    };
+    for depth in 1..TURNS_MAX as u8 {
+        assert_eq!([call(depth), call(depth)], [Answer::Granted, Answer::Waits], "depth {depth}");
+    }
+    assert_eq!([call(TURNS_MAX as u8), call(u8::MAX), call(1)], [Answer::Refused, Answer::Refused, Answer::Waits]);
+}
+
+#[test]
+fn deepest_calls_do_not_wait_for_each_other() {
+    let (mut ledger, peer) = full_ledger(Use::Request, 100);
+    let answers = [DEPTH_MAX, DEPTH_MAX + 1].map(|depth| {
+        let id = ledger.add(peer, Until::Processed);
+        ledger.claim(id, &claim(Use::Request, MESSAGE, depth))
+    });
+    assert_eq!(answers, [Answer::Granted, Answer::Refused]);
 }
 
 /// Asks for messages until one has to wait. Returns the granted ones, and that one.
@@ -48,22 +122,24 @@ fn revoked(ledger: &Ledger<u8>, ids: &[HoldingId]) -> Vec<HoldingId> {
 }
 
 #[test]
-fn one_address_cannot_take_the_floor_of_another() {
-    let (mut ledger, connections) = ledger(3, 2);
-    let unread = ledger.add(connections[0], Until::Transferred);
-    ledger.set(unread, Use::SmallResponse, BUDGET + MESSAGE);
-    let granted = [1, 2].map(|index| {
-        let id = ask(&mut ledger, connections[index], Use::SmallResponse, 1000, Until::Responded);
+fn one_address_cannot_take_the_reserve_of_another() {
+    let (mut ledger, connections) = ledger(250, 1);
+    let other = ledger.open(PeerKey::Network(Ipv4Addr::new(10, 1, 0, 0).into()), 250);
+    for &connection in connections.iter().cycle().take(2000) {
+        ask(&mut ledger, connection, Use::Response, 100_000, Until::Transferred);
+    }
+    let granted = [connections[0], other].map(|connection| {
+        let id = ask(&mut ledger, connection, Use::Response, 100_000, Until::Responded);
         ledger.bytes(id)
     });
-    assert_eq!(granted, [1000, 0]);
+    assert_eq!(granted, [0, 100_000]);
 }
 
 #[test]
 fn a_burst_in_its_own_window_does_not_make_a_connection_excessive() {
     let (mut ledger, connections) = ledger(2, 1);
     let unread = ledger.add(connections[0], Until::Transferred);
-    ledger.set(unread, Use::Unread, 3 * BUDGET);
+    ledger.set(unread, claim(Use::Unread, BUDGET, 0).line, 3 * BUDGET);
     assert_eq!([0, 1].map(|index| ledger.standing(connections[index]).is_excessive()), [false, true]);
 }
 
@@ -73,7 +149,7 @@ fn handlers_start_in_turn_if_their_requests_fill_a_maximum() {
         let (mut ledger, connections) = ledger(count, addresses);
         ledger.limits = MemoryLimits { connection_max, when_full: WhenFull::Refuse, ..ledger.limits };
         for &connection in connections.iter().cycle().take(BUDGET / MIB) {
-            if ledger.standing(connection).allows(Use::Request, MIB) {
+            if ledger.would_grant(connection, &claim(Use::Request, MIB, 0)) {
                 ask(&mut ledger, connection, Use::Request, MIB, Until::Processed);
             }
         }
@@ -88,15 +164,15 @@ fn handlers_start_in_turn_if_their_requests_fill_a_maximum() {
 
 #[derive(Clone, Debug)]
 enum Step {
-    Ask { connection: usize, usage: Use, bytes: usize },
+    Ask { connection: usize, usage: Use, bytes: usize, depth: u8 },
     Remove(prop::sample::Index),
     Check,
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let ask = (0..6_usize, prop::sample::select(&USES[..]), 1..=MESSAGE);
+    let ask = (0..6_usize, prop::sample::select(&USES[..]), 1..=MESSAGE, 0..TURNS_MAX as u8);
     let step = prop_oneof![
-        6 => ask.prop_map(|(connection, usage, bytes)| Step::Ask { connection, usage, bytes }),
+        6 => ask.prop_map(|(connection, usage, bytes, depth)| Step::Ask { connection, usage, bytes, depth }),
         2 => any::<prop::sample::Index>().prop_map(Step::Remove),
         1 => Just(Step::Check),
     ];
@@ -105,8 +181,10 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 
 fn apply(ledger: &mut Ledger<u8>, connections: &[ConnectionId], open: &mut Vec<HoldingId>, step: Step) {
     match step {
-        Step::Ask { connection, usage, bytes } => {
-            open.push(ask(ledger, connections[connection], usage, bytes, Until::Processed));
+        Step::Ask { connection, usage, bytes, depth } => {
+            let id = ledger.add(connections[connection], Until::Processed);
+            assert_ne!(ledger.claim(id, &claim(usage, bytes, depth)), Answer::Refused);
+            open.push(id);
         }
         Step::Remove(_) if open.is_empty() => {}
         Step::Remove(index) => ledger.remove(open.swap_remove(index.index(open.len()))),
@@ -116,15 +194,15 @@ fn apply(ledger: &mut Ledger<u8>, connections: &[ConnectionId], open: &mut Vec<H
 
 proptest! {
     #[test]
-    fn grants_add_up_and_stay_within_the_budget_and_the_floors(steps in steps(), addresses in 1..=6_u8) {
+    fn grants_add_up_and_stay_within_the_budget_the_reserve_and_the_turns(steps in steps(), addresses in 1..=6_u8) {
         let (mut ledger, connections) = ledger(6, addresses);
         let mut open = Vec::new();
         for step in steps {
             apply(&mut ledger, &connections, &mut open, step);
             prop_assert_eq!(ledger.held(), open.iter().map(|id| ledger.bytes(*id)).sum::<usize>());
-            // One address can fill a floor, and the others a further quarter.
-            let floor_max = (BUDGET / 8 + MESSAGE) + (BUDGET / 8 / 4 + MESSAGE);
-            prop_assert!(ledger.held() <= BUDGET + MESSAGE + USES.len() * floor_max);
+            let turns: usize = ledger.turns.values().map(|id| ledger.bytes(*id)).sum();
+            prop_assert!(ledger.server.borrowed <= RESERVE);
+            prop_assert!(ledger.held() <= BUDGET + MESSAGE + ledger.server.borrowed + turns);
             prop_assert_eq!(revoked(&ledger, &open), [], "the server's own delay is not the client's fault");
         }
     }
@@ -138,7 +216,7 @@ proptest! {
             ledger.remove(open.swap_remove(index));
         }
         prop_assert_eq!(open, []);
-        prop_assert!(ledger.held() == 0 && !ledger.is_short());
+        prop_assert!(ledger.server == Totals::default() && ledger.turns.is_empty() && !ledger.is_short());
         connections.into_iter().for_each(|connection| ledger.close(connection));
         prop_assert!(ledger.addresses.is_empty() && ledger.address_ids.is_empty());
     }
@@ -159,7 +237,7 @@ proptest! {
 fn a_greedy_connection_leaves_room_for_a_newcomer_of_its_address() {
     let (mut ledger, connections) = ledger(2, 1);
     let (granted, _) = fill(&mut ledger, connections[0], Until::Processed);
-    assert_eq!(granted.len() * MESSAGE, BUDGET / 2);
+    assert_eq!(granted.len() * MESSAGE, BUDGET / 2 + MESSAGE, "its share, and the turn");
     assert!(!fill(&mut ledger, connections[1], Until::Processed).0.is_empty());
 }
 
@@ -168,8 +246,9 @@ fn a_waiter_with_a_higher_priority_goes_first() {
     let (mut ledger, connections) = ledger(1, 1);
     let (granted, normal) = fill(&mut ledger, connections[0], Until::Processed);
     let urgent = ledger.add(connections[0], Until::Processed);
-    assert!(!ledger.wait(urgent, Use::Request, MESSAGE, Rank::Priority(Reverse(1))));
-    ledger.remove(granted[0]);
+    let rank = Rank::Priority(Reverse(1));
+    assert_eq!(ledger.claim(urgent, &Claim { rank, ..claim(Use::Request, MESSAGE, 0) }), Answer::Waits);
+    ledger.remove(granted[granted.len() - 1]);
     assert_eq!([ledger.bytes(urgent), ledger.bytes(normal)], [MESSAGE, 0]);
 }
 
@@ -197,12 +276,9 @@ fn a_slow_call_stays_while_others_wait() {
 fn traffic_keeps_the_messages_of_its_own_connection_and_direction() {
     let received = Traffic { received: STALL.bytes, sent: STALL.bytes / 10 };
     let sent = Traffic { received: received.sent, sent: received.received };
-    for (traffic, kept, stalled) in [
-        (received, Use::Request, Use::Response),
-        (sent, Use::Response, Use::Request),
-        (sent, Use::Stream, Use::Item),
-        (sent, Use::Lane, Use::Item),
-    ] {
+    for (traffic, kept, stalled) in
+        [(received, Use::Request, Use::Response), (sent, Use::Response, Use::Request), (sent, Use::Overhead, Use::Item)]
+    {
         let (mut ledger, connections) = ledger(3, 3);
         let holdings = [(0, kept), (0, stalled), (1, kept)]
             .map(|(index, usage)| ask(&mut ledger, connections[index], usage, 2 * MESSAGE, Until::Transferred));

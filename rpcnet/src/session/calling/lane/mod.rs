@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 
 use super::permits::{CallPermit, CallPermits};
 use crate::{
-    ErrorKind, Executed, RpcError,
+    Context, ErrorKind, Executed, RpcError,
     carrier::Path,
     proto::{Fields, FrameBuffer, ProtocolError, RequestHead, put_cancel, put_void},
     sys::runtime::Instant,
@@ -71,6 +71,8 @@ pub(crate) struct LaneRequest<'a> {
     pub(crate) time_left_ms: u32,
     pub(crate) fields: &'a Fields,
     pub(crate) message: &'a [u8],
+    /// The forwarded call that must have memory before a large response is sent.
+    pub(crate) paced_by: Option<&'a Context>,
 }
 
 impl Lane {
@@ -104,6 +106,9 @@ impl Lane {
         head.put(state_ref.out.end(), request.message);
         let due_before = state_ref.pending.next_due();
         let id = state_ref.pending.insert(waker, request.timers, at);
+        if let Some(call) = request.paced_by {
+            state_ref.pending.pace(id, call.clone());
+        }
         let driver = if due_before.is_none_or(|due| request.timers.due() < due) {
             // The driver has to set an earlier timer, even while it waits for the carrier.
             state_ref.driver_woken = true;
@@ -210,6 +215,11 @@ impl Lane {
     /// See [`Pending::needs_stream`].
     pub(crate) fn needs_stream(&self, id: u32, stream: u64) -> bool {
         self.state.lock().pending.needs_stream(id, stream)
+    }
+
+    /// Returns the forwarded call that waits for the response with this id, if that response is paced.
+    pub(crate) fn paced_by(&self, id: u32) -> Option<Context> {
+        self.state.lock().pending.paced_by(id).cloned()
     }
 
     /// See [`Pending::abort_stream`].
@@ -600,8 +610,14 @@ mod tests {
         // This simulates the state while `close` is running: the reason is set, but the permits are still open.
         lane.state.lock().close_reason = Some(tasks_dropped());
         let timers = CallTimers { deadline: Instant::now() + Duration::from_secs(60), wake_at: None };
-        let request =
-            LaneRequest { method_id: 1, timers, time_left_ms: 60_000, fields: &Fields::default(), message: &[] };
+        let request = LaneRequest {
+            method_id: 1,
+            timers,
+            time_left_ms: 60_000,
+            fields: &Fields::default(),
+            message: &[],
+            paced_by: None,
+        };
         let error = lane.submit(permit, &request, Waker::noop()).expect_err("closed");
         assert!(error.executed() == Executed::No && lane.permits.is_closed());
     }

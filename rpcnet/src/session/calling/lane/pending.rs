@@ -5,12 +5,13 @@
 //! wrong call.
 
 use std::{
+    collections::BTreeMap,
     mem,
     task::{Poll, Waker},
 };
 
 use crate::{
-    Executed, RpcError,
+    Context, Executed, RpcError,
     call::{Response, deadline_exceeded},
     proto::ProtocolError,
     sys::runtime::Instant,
@@ -24,6 +25,8 @@ pub(crate) type ResponseResult = Result<Response, RpcError>;
 pub(crate) struct Pending {
     slots: Vec<CallSlot>,
     free: Vec<u32>,
+    /// The forwarded calls whose responses are paced, keyed by the ids of their requests.
+    paced: BTreeMap<u32, Context>,
     /// The number of ids that have become free since the last call to [`Pending::take_freed`].
     freed: usize,
     /// The earliest time at which a call may expire.
@@ -99,6 +102,22 @@ impl Pending {
         }
     }
 
+    /// Keeps the forwarded `call` until the caller with this id has finished.
+    pub(crate) fn pace(&mut self, id: u32, call: Context) {
+        self.paced.insert(id, call);
+    }
+
+    pub(crate) fn paced_by(&self, id: u32) -> Option<&Context> {
+        self.paced.get(&id)
+    }
+
+    #[inline]
+    fn end_pacing(&mut self, id: u32) {
+        if !self.paced.is_empty() {
+            self.paced.remove(&id);
+        }
+    }
+
     /// Returns the wakers of the callers that wait.
     pub(crate) fn wakers(&self) -> Vec<Waker> {
         let waker = |slot: &CallSlot| match &slot.caller {
@@ -118,6 +137,7 @@ impl Pending {
                 Poll::Pending
             }
             CallerState::Done(response) => {
+                self.end_pacing(id);
                 self.release(id);
                 Poll::Ready(response)
             }
@@ -229,6 +249,7 @@ impl Pending {
 
     /// Cancels a call. Frames before the position `taken` were passed to the carrier, at least in part.
     pub(crate) fn cancel(&mut self, id: u32, taken: u64) -> CancelAction {
+        self.end_pacing(id);
         let slot = &mut self.slots[id as usize];
         slot.caller = CallerState::Gone;
         if !slot.is_outstanding {

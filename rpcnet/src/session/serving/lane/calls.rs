@@ -84,7 +84,7 @@ impl<'a> Calls<'a> {
                     false => self.respond_in_task(head, reply),
                 }
             }
-            Begun::Running(call) => self.spawn(head.call_id, call, message_bytes + metadata_bytes),
+            Begun::Running(call) => self.spawn(head, call, message_bytes + metadata_bytes),
         }
         if metadata_bytes > SMALL_MESSAGE_BYTES && session.has_many_lanes() {
             // The context would otherwise keep the metadata in memory while the lane is idle.
@@ -93,8 +93,8 @@ impl<'a> Calls<'a> {
         Ok(())
     }
 
-    fn spawn(&mut self, call_id: u32, call: ReplyFuture, request_bytes: usize) {
-        let responder = self.responder(call_id, call.context().clone(), request_bytes);
+    fn spawn(&mut self, head: &RequestHead, call: ReplyFuture, request_bytes: usize) {
+        let responder = self.responder(head, call.context().clone(), request_bytes);
         self.session.gate.spawn(call, |call| responder.finish(call));
         // The clock is read again, so that the time for spawning is not attributed to the next handler.
         self.starter.clock = Instant::now();
@@ -103,7 +103,7 @@ impl<'a> Calls<'a> {
     /// Responds to the current request with a reply that is too large for the lane.
     fn respond_in_task(&mut self, head: &RequestHead, reply: Reply) {
         let context = self.starter.last_context();
-        if let Some(sending) = self.responder(head.call_id, context, 0).respond(None, reply) {
+        if let Some(sending) = self.responder(head, context, 0).respond(None, reply) {
             self.session.host.application.spawn(sending);
         }
     }
@@ -114,11 +114,11 @@ impl<'a> Calls<'a> {
     }
 
     /// Prepares to move a call to another task. Its id stays in use until its response arrives through the queue.
-    fn responder(&mut self, call_id: u32, context: Context, request_bytes: usize) -> Responder {
-        self.in_flight.insert(call_id, context.cancel_handle());
-        let permit = CallCharge::with_request(&self.session.share, request_bytes);
+    fn responder(&mut self, head: &RequestHead, context: Context, request_bytes: usize) -> Responder {
+        self.in_flight.insert(head.call_id, context.cancel_handle());
+        let permit = CallCharge::with_request(&self.session.share, request_bytes, head.fields.depth);
         let queue = Arc::clone(&self.response_queue);
-        Responder::new(self.session, queue, (self.writer.stream_id(), call_id), context, permit)
+        Responder::new(self.session, queue, self.writer.stream_id(), head, context, permit)
     }
 
     fn check_call_id(&mut self, id: u32) -> Result<(), ProtocolError> {

@@ -146,7 +146,7 @@ impl<'a> Lane<'a> {
         let bytes = self.reader.partial_bytes();
         if bytes >= self.session.uncounted_bytes_max() {
             self.partial.record_progress(bytes.saturating_sub(before));
-            self.partial.force(Use::Lane, bytes);
+            self.partial.force(Use::Overhead, bytes);
         } else if before > 0 {
             self.partial.release();
         }

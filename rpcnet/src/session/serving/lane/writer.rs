@@ -11,7 +11,7 @@ use super::{BATCH_BYTES_MAX, UNCOUNTED_BYTES_MAX, free_if_large};
 use crate::{
     RpcError,
     carrier::{SendStream, quic::SentBuffers},
-    limits::{CallCharge, MemoryReservation, Resource, Until, Use},
+    limits::{CallCharge, MemoryReservation, Resource, Use},
     proto::{FrameBuffer, put_load},
     service::Reply,
     session::serving::{Session, response_queue::CompletedCalls},
@@ -59,7 +59,7 @@ impl<'a> Writer<'a> {
             message_bytes: 0,
             sent: SentBuffers::default(),
             in_transit: 0,
-            reservation: MemoryReservation::new(&session.share, Until::Transferred),
+            reservation: MemoryReservation::of_lane(&session.share),
             load_report: if wants_load_reports { LoadReport::Sent } else { LoadReport::Unwanted },
         }
     }
@@ -100,7 +100,7 @@ impl<'a> Writer<'a> {
         }
         self.message_bytes += mem::take(&mut completed.message_bytes);
         for permit in &mut completed.permits {
-            self.reservation.take_over(Use::SmallResponse, &mut permit.memory);
+            self.reservation.take_over(Use::Response, &mut permit.memory);
         }
         self.permits.append(&mut completed.permits);
         if self.load_report == LoadReport::Sent && !completed.call_ids.is_empty() {
@@ -162,7 +162,7 @@ impl<'a> Writer<'a> {
         }
         let bytes = self.send.unacknowledged();
         self.note_in_transit(bytes);
-        if self.in_transit > 0 && !self.session.share.has_room_to_send() {
+        if self.in_transit > 0 && !self.reservation.has_room_for_batch(self.unsent.len()) {
             ready!(self.send.poll_acknowledged(cx));
             self.note_in_transit(0);
         }
@@ -175,7 +175,7 @@ impl<'a> Writer<'a> {
         self.reservation.record_progress(acknowledged);
         self.in_transit = bytes;
         let held = self.sent.held(bytes + self.unsent.len());
-        self.reservation.force(Use::SmallResponse, if held < self.session.uncounted_bytes_max() { 0 } else { held });
+        self.reservation.force(Use::Response, if held < self.session.uncounted_bytes_max() { 0 } else { held });
     }
 
     /// Frees the buffer for batches if it is empty and large.

@@ -1,0 +1,24 @@
+//! Lets the response of a director's worker wait until the director has memory for it.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use crate::sys::Latch;
+
+/// A large response that a worker holds back.
+#[derive(Debug, Default)]
+pub(crate) struct Announcement {
+    /// The size of the largest response, if the call has several attempts.
+    bytes: AtomicUsize,
+    /// Set when the memory is reserved.
+    pub(crate) accepted: Latch,
+}
+
+impl Announcement {
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes.load(Ordering::Acquire)
+    }
+
+    pub(super) fn add(&self, bytes: usize) {
+        self.bytes.fetch_max(bytes, Ordering::AcqRel);
+    }
+}

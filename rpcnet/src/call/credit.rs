@@ -1,0 +1,100 @@
+//! The credit of a stream's sender, for requests and responses alike.
+
+use crate::proto::FIRST_CREDIT_BYTES;
+
+/// Tracks how much of a stream may be sent.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SendCredit {
+    /// The highest limit that the receiver has sent.
+    granted: u64,
+    /// The sum of the credit that was returned.
+    returned: u64,
+    /// A limit that the stream has borrowed from its connection. It cannot be returned.
+    allowance: u64,
+    sent: u64,
+    /// The value of `sent` at the last call of [`SendCredit::take_unused`].
+    sent_at_review: Option<u64>,
+}
+
+impl SendCredit {
+    pub(crate) const UNLIMITED: Self = Self::new(u64::MAX);
+
+    pub(crate) const fn new(first_limit: u64) -> Self {
+        Self { granted: first_limit, returned: 0, allowance: 0, sent: 0, sent_at_review: None }
+    }
+
+    /// Returns the offset up to which the stream may be sent.
+    pub(crate) fn limit(&self) -> u64 {
+        self.allowance.max(self.granted - self.returned)
+    }
+
+    /// Returns the number of bytes that may be sent now.
+    pub(crate) fn available(&self) -> usize {
+        usize::try_from(self.limit().saturating_sub(self.sent)).unwrap_or(usize::MAX)
+    }
+
+    pub(crate) fn on_grant(&mut self, limit: u64) {
+        self.granted = self.granted.max(limit);
+    }
+
+    pub(crate) fn on_allowance(&mut self, limit: u64) {
+        self.allowance = limit;
+    }
+
+    pub(crate) fn on_sent(&mut self, bytes: usize) {
+        self.sent += bytes as u64;
+    }
+
+    /// Gives up the credit that the stream will not need at its recent rate, and returns it. Returns `None` if the
+    /// stream has so little that it needs no further review. `is_idle` tells that no data waits to be sent.
+    pub(crate) fn take_unused(&mut self, is_idle: bool) -> Option<u64> {
+        const SMALLEST: u64 = FIRST_CREDIT_BYTES as u64;
+        let recent = self.sent_at_review.replace(self.sent).map(|before| self.sent - before);
+        let left = (self.granted - self.returned).saturating_sub(self.sent);
+        if self.granted == u64::MAX || left < 2 * SMALLEST {
+            return None;
+        }
+        let kept = recent.filter(|_| is_idle).map_or(left, |recent| (KEPT_REVIEWS * recent).max(SMALLEST));
+        let unused = Some(left.saturating_sub(kept)).filter(|unused| *unused >= SMALLEST).unwrap_or(0);
+        self.returned += unused;
+        Some(unused)
+    }
+}
+
+/// A stream keeps the credit for this many intervals between reviews.
+const KEPT_REVIEWS: u64 = 2;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WINDOW: u64 = 1 << 20;
+    const FIRST: u64 = FIRST_CREDIT_BYTES as u64;
+
+    #[test]
+    fn idle_stream_keeps_only_its_first_credit() {
+        let mut credit = SendCredit::new(WINDOW);
+        assert_eq!([(); 3].map(|()| credit.take_unused(true)), [Some(0), Some(WINDOW - FIRST), None]);
+        credit.on_grant(WINDOW);
+        assert_eq!(credit.available(), FIRST_CREDIT_BYTES, "a repeated limit does not bring the credit back");
+        credit.on_grant(WINDOW + 100);
+        assert_eq!(credit.available(), FIRST_CREDIT_BYTES + 100);
+    }
+
+    #[test]
+    fn stream_keeps_the_credit_for_its_rate_and_for_waiting_data() {
+        let mut credit = SendCredit::new(WINDOW);
+        assert_eq!([(); 2].map(|()| credit.take_unused(false)), [Some(0); 2]);
+        credit.on_sent(50_000);
+        assert_eq!((credit.take_unused(true), credit.available()), (Some(WINDOW - 150_000), 100_000));
+    }
+
+    #[test]
+    fn neither_an_allowance_nor_a_lifted_limit_is_returned() {
+        let mut borrower = SendCredit::new(FIRST);
+        borrower.on_allowance(WINDOW);
+        for mut credit in [borrower, SendCredit::UNLIMITED] {
+            assert_eq!([(); 2].map(|()| credit.take_unused(true)), [None; 2]);
+        }
+    }
+}

@@ -1,0 +1,230 @@
+//! The memory of streams and requests that arrive, for all entrances.
+//!
+//! A client that can wait announces a large message, which is then granted as a whole. The messages of other clients
+//! count as they arrive, and can be refused halfway. Entrances make the same calls for both.
+
+use std::sync::Arc;
+
+use super::{
+    Exemption, MemoryReservation, Rank, SMALL_MESSAGE_BYTES, STREAM_BYTES, Share, Until, Use, Window,
+    memory::{Cover, WhenFull},
+};
+use crate::{RpcError, call::WindowMemory, proto::FIRST_CREDIT_BYTES};
+
+impl MemoryReservation {
+    /// Reserves the memory of a stream without a call, or of a lane.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Overloaded` at a maximum that the user has set.
+    pub(crate) fn of_stream(share: &Arc<Share>) -> Result<Self, RpcError> {
+        match share.limits().when_full() {
+            WhenFull::Wait => Ok(Self::of_server(share, Use::Overhead, STREAM_BYTES)),
+            WhenFull::Refuse => Self::of_admitted(share, 0),
+        }
+    }
+
+    /// Reserves the memory of a call's stream and its metadata.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Overloaded` if there is no memory.
+    pub(crate) fn of_admitted(share: &Arc<Share>, metadata_bytes: usize) -> Result<Self, RpcError> {
+        let mut reservation = Self::new(share, Until::Processed);
+        reservation.add(Use::Overhead, share.with_stream(metadata_bytes))?;
+        Ok(reservation)
+    }
+
+    /// Reserves a unary request of `bytes` that the client is already sending.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Overloaded` if there is no memory.
+    pub(crate) fn expect_request(&mut self, bytes: usize) -> Result<(), RpcError> {
+        if self.share().can_wait() { self.grow_to(Use::Request, bytes) } else { Ok(()) }
+    }
+
+    /// Waits until the client may send a request of `bytes`.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Overloaded` if the wait might never end.
+    pub(crate) async fn await_request(&mut self, bytes: usize, rank: Rank) -> Result<(), RpcError> {
+        if !self.share().can_wait() {
+            return Ok(());
+        }
+        self.release();
+        self.acquire(Use::Request, bytes.max(1), rank).await
+    }
+
+    /// Reserves at least one byte, so that the client counts as stalled if it sends nothing.
+    pub(crate) fn await_data(&mut self) {
+        if self.bytes() == 0 {
+            self.force(Use::Request, 1);
+        }
+    }
+
+    /// Returns whether the client may send an item of `bytes` before its handler asks for it.
+    pub(crate) fn expect_item(&mut self, bytes: usize) -> bool {
+        !self.share().can_wait() || self.resize(Use::Ahead, bytes)
+    }
+
+    /// Waits until the client may send an item of `bytes` that its handler awaits.
+    pub(crate) async fn await_item(&mut self, bytes: usize) {
+        // Only requests are refused.
+        let _ = self.acquire(Use::Item, bytes, Rank::NORMAL).await;
+    }
+
+    /// Returns whether the reservation comes from [`await_item`](Self::await_item).
+    pub(crate) fn is_awaited_item(&self) -> bool {
+        self.bytes() > 0 && self.usage() == Use::Item && self.share().can_wait()
+    }
+
+    /// Waits until a caller in this process may pass a request of `bytes`. A caller that `is_nested` is a handler of
+    /// the same server, and never waits. Returns `None` if the request is too small to count.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Overloaded` if the wait might never end.
+    pub(crate) async fn of_local_request(
+        share: &Arc<Share>,
+        bytes: usize,
+        depth: u8,
+        is_nested: bool,
+    ) -> Result<Option<Self>, RpcError> {
+        if bytes <= SMALL_MESSAGE_BYTES {
+            return Ok(None);
+        }
+        let mut memory = Self::of_call(share, Until::Processed, depth);
+        match is_nested {
+            true => memory.count_request(bytes),
+            false => memory.acquire(Use::Request, bytes, Rank::NORMAL).await?,
+        }
+        Ok(Some(memory))
+    }
+
+    /// Counts a streaming call from this process, with the `bytes` of its arguments and metadata.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Overloaded` at a maximum that the user has set.
+    pub(crate) fn count_local_stream(&mut self, bytes: usize) -> Result<(), RpcError> {
+        self.count_local(Use::Request, Use::Request, self.share().with_stream(bytes))
+    }
+
+    /// Counts the items that a caller in this process has queued. Fails like
+    /// [`count_local_stream`](Self::count_local_stream).
+    pub(crate) fn count_local_items(&mut self, bytes: usize) -> Result<(), RpcError> {
+        self.count_local(Use::Ahead, Use::Item, bytes)
+    }
+
+    fn count_local(&mut self, after_wait: Use, without_wait: Use, bytes: usize) -> Result<(), RpcError> {
+        match self.share().limits().when_full() {
+            WhenFull::Wait => self.force(after_wait, bytes),
+            WhenFull::Refuse => self.add(without_wait, bytes)?,
+        }
+        Ok(())
+    }
+}
+
+/// Counts the parts of one message as they arrive.
+pub(crate) struct ArrivingMessage<'a> {
+    pub(crate) memory: &'a mut MemoryReservation,
+    usage: Use,
+    arrived: usize,
+    /// The bytes that are counted already, or need no counting.
+    covered: usize,
+    /// The bytes that cannot be refused.
+    granted: usize,
+    forwarded: Option<&'a mut Exemption>,
+}
+
+impl<'a> ArrivingMessage<'a> {
+    /// Counts a call's first message. A client that can wait sends up to `unannounced` bytes without a grant.
+    pub(crate) fn request(
+        memory: &'a mut MemoryReservation,
+        unannounced: usize,
+        forwarded: Option<&'a mut Exemption>,
+    ) -> Self {
+        let forwarded = forwarded.filter(|_| !memory.share().can_wait());
+        Self { forwarded, ..Self::new(memory, Use::Request, unannounced) }
+    }
+
+    /// Counts an item for a handler's queue of `queue_bytes`.
+    pub(crate) fn item(memory: &'a mut MemoryReservation, queue_bytes: usize) -> Self {
+        let usage = if memory.share().can_wait() && !memory.is_awaited_item() { Use::Ahead } else { Use::Item };
+        Self::new(memory, usage, queue_bytes)
+    }
+
+    fn new(memory: &'a mut MemoryReservation, usage: Use, uncounted: usize) -> Self {
+        let covered = memory.bytes().max(if memory.share().can_wait() { uncounted } else { 0 });
+        // A message whose memory was granted cannot be refused for the data before and after it in its buffers.
+        let granted = if covered > 1 { covered + SHARED_BYTES_MAX } else { 0 };
+        Self { memory, usage, arrived: 0, covered, granted, forwarded: None }
+    }
+
+    /// Counts further `bytes`.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Overloaded` if there is no memory for them.
+    pub(crate) fn add(&mut self, bytes: usize) -> Result<(), RpcError> {
+        self.memory.record_progress(bytes);
+        self.arrived += bytes;
+        if let Some(forwarded) = &mut self.forwarded {
+            // The requests of a burst arrive interleaved, so none of them reaches the director's queue early.
+            forwarded.grow_if_allowed(self.arrived);
+        }
+        if self.arrived > self.granted {
+            return self.memory.grow_to(self.usage, self.arrived);
+        }
+        if self.arrived > self.covered {
+            self.memory.force(self.usage, self.arrived);
+        }
+        Ok(())
+    }
+}
+
+impl Share {
+    /// Returns the memory that counts for a call on a stream of its own, which keeps `bytes`.
+    fn with_stream(&self, bytes: usize) -> usize {
+        match self.limits().when_full() {
+            // The limit of calls bounds the streams, so that quiet subscriptions take nothing from messages.
+            WhenFull::Wait if bytes <= SMALL_MESSAGE_BYTES => 0,
+            WhenFull::Wait => bytes,
+            WhenFull::Refuse => STREAM_BYTES + bytes,
+        }
+    }
+
+    /// Returns the memory for the window of a stream of requests, and the bytes that may leave the carrier before the
+    /// handler reads them. `in_carrier` returns a window whose data stays in the carrier, and counts when it has arrived.
+    pub(crate) fn request_window(
+        self: &Arc<Self>,
+        in_carrier: impl FnOnce() -> Box<dyn WindowMemory>,
+    ) -> (Box<dyn WindowMemory>, usize) {
+        if self.can_wait() { (Box::new(Window::new(self)), usize::MAX) } else { (in_carrier(), FIRST_CREDIT_BYTES) }
+    }
+
+    /// Returns whether a stream's `window` is so small for lack of memory that it should not have an uncounted queue of
+    /// `queue_bytes`.
+    pub(crate) fn is_narrow(&self, window: usize, queue_bytes: usize) -> bool {
+        window < 2 * queue_bytes && self.can_wait()
+    }
+
+    /// Returns whether a caller in this process may produce items that its handler has not asked for.
+    pub(crate) fn has_room_for_local_items(&self) -> bool {
+        !self.is_contended() || self.standing(|standing| standing.room_ahead(0) > 0)
+    }
+
+    /// Returns a guard that exempts a unary request of `bytes`, because a gateway counts it.
+    pub(crate) fn exempt_behind_gateway(self: &Arc<Self>, bytes: usize) -> Option<Exemption> {
+        /// The server counts the message and its decoded value.
+        const COPIES: usize = 2;
+        let is_exempt = bytes > SMALL_MESSAGE_BYTES && self.limits().when_full() == WhenFull::Wait;
+        is_exempt.then(|| Exemption::new(self, Cover::Queue, COPIES * bytes))
+    }
+}
+
+/// The most that the first and the last buffer of a message add to its size. It is twice s2n-quic's largest buffer, with
+/// the headers of a message of the default maximum.
+const SHARED_BYTES_MAX: usize = 130 * 1024;

@@ -1,0 +1,49 @@
+//! Holds a large response back until the director that has made the call has memory for it.
+
+use std::sync::{Arc, Weak};
+
+use super::Session;
+use crate::{
+    carrier::credit::Subscription,
+    limits::{MemoryReservation, Until},
+    proto::{Flow, ResponseHead},
+    service::Reply,
+    sys::Latch,
+};
+
+/// The wait between the head of a response and its message.
+pub(super) struct Pause {
+    granted: Arc<Latch>,
+    _subscription: Subscription,
+}
+
+impl Session {
+    /// Returns the head of a response on `stream`, and the pause that must follow it if the call `is_paced`.
+    pub(super) fn head_of(
+        &self,
+        reply: &Reply,
+        call_id: u32,
+        stream: u64,
+        is_paced: bool,
+    ) -> (ResponseHead, Option<Pause>) {
+        let mut head = reply.head(call_id);
+        let bytes = reply.original_bytes();
+        if !is_paced || !self.share.holds_back(bytes) {
+            return (head, None);
+        }
+        let granted = Arc::<Latch>::default();
+        let sender: Weak<Latch> = Arc::downgrade(&granted);
+        let Some(subscription) = self.credits.subscribe(stream, sender) else { return (head, None) };
+        head.fields.flow = Flow::Waiting(u32::try_from(bytes).unwrap_or(u32::MAX));
+        (head, Some(Pause { granted, _subscription: subscription }))
+    }
+}
+
+impl Pause {
+    /// Waits for the grant. The director waits for its own caller meanwhile, so the response's `memory` does not stall.
+    pub(super) async fn wait(self, memory: &mut MemoryReservation) {
+        memory.set_until(Until::Processed);
+        self.granted.wait().await;
+        memory.set_until(Until::Transferred);
+    }
+}
