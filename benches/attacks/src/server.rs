@@ -23,6 +23,8 @@ pub(crate) trait Victim {
     async fn echo(&self, data: Bytes) -> Result<Bytes, String>;
     /// Never responds.
     async fn never(&self) -> Result<(), String>;
+    /// Keeps its argument, and never responds.
+    async fn keep(&self, data: Bytes) -> Result<(), String>;
     /// Returns `bytes` bytes.
     async fn download(&self, bytes: u64) -> Result<Bytes, String>;
     /// Returns the number of lists.
@@ -43,6 +45,10 @@ impl Victim for Handler {
     }
 
     async fn never(&self) -> Result<(), String> {
+        pending().await
+    }
+
+    async fn keep(&self, _data: Bytes) -> Result<(), String> {
         pending().await
     }
 

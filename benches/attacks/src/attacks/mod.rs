@@ -71,6 +71,9 @@ attacks! {
     "unused-small-grants" Endure credit::unused_small_grants, "30 connections that do so with requests of 120 KB";
     "ignored-credit" Stop credit::ignored_credit, "`unread-uploads` from a client that promises to obey credit";
     "withheld-credit" Endure credit::withheld_credit, "nine connections that await 100 items of 4 MB, without credit";
+    "deep-calls" Endure credit::deep_calls, "70 connections with a pending request of 3 MB at each of eight depths";
+    "ungranted-responses" Endure credit::ungranted_responses, "nine connections that make 15 responses of 4 MB wait for credit";
+    "unused-frames" Endure credit::unused_frames, "frames that return credit, and ask for it, at full speed";
     "credit-frames" Endure credit::credit_frames, "credit frames at full speed";
     "pending-calls" Stop calls::pending_calls, "69,632 pending calls without a deadline";
     "pending-calls-4" Stop calls::pending_calls_of_four, "69,632 pending calls from each of four addresses";

@@ -15,6 +15,7 @@ pub(crate) mod kind {
     pub(crate) const HELLO: u8 = 0x81;
     pub(crate) const PING: u8 = 0x02;
     pub(crate) const CREDIT: u8 = 0x0b;
+    pub(crate) const UNUSED: u8 = 0x0d;
     pub(crate) const REQUEST: u8 = 0x90;
     pub(crate) const RESPONSE: u8 = 0x91;
     pub(crate) const CANCEL: u8 = 0x12;
@@ -22,6 +23,7 @@ pub(crate) mod kind {
     pub(crate) const VOID: u8 = 0x13;
     pub(crate) const FRAGMENT: u8 = 0xa0;
     pub(crate) const MESSAGE: u8 = 0xa1;
+    pub(crate) const CONTINUE: u8 = 0xa5;
 }
 
 /// Tags of fields.
@@ -29,6 +31,8 @@ pub(crate) mod field {
     pub(crate) const METADATA: u8 = 0x01;
     pub(crate) const WAITING: u8 = 0x0c;
     pub(crate) const CREDIT: u8 = 0x0d;
+    pub(crate) const DEPTH: u8 = 0x0e;
+    pub(crate) const PACED: u8 = 0x0f;
 }
 
 /// The feature of a hello with which a client promises to obey credit.
@@ -73,23 +77,24 @@ pub(crate) struct Request<'a> {
     pub(crate) call_id: u32,
     /// The encoded metadata entries. May be empty.
     pub(crate) metadata: &'a [u8],
-    /// The tag and the value of another field.
-    pub(crate) field: Option<(u8, u32)>,
+    /// The tags and the values of other fields.
+    pub(crate) fields: Vec<(u8, u32)>,
     /// The encoded arguments. Empty if they are sent in separate frames.
     pub(crate) message: &'a [u8],
 }
 
 impl<'a> Request<'a> {
     pub(crate) fn new(method: &'a str, message: &'a [u8]) -> Self {
-        Self { method, call_id: 0, metadata: &[], field: None, message }
+        Self { method, call_id: 0, metadata: &[], fields: Vec::new(), message }
     }
 
     pub(crate) fn with_id(self, call_id: u32) -> Self {
         Self { call_id, ..self }
     }
 
-    pub(crate) fn with_field(self, tag: u8, value: u32) -> Self {
-        Self { field: Some((tag, value)), ..self }
+    pub(crate) fn with_field(mut self, tag: u8, value: u32) -> Self {
+        self.fields.push((tag, value));
+        self
     }
 
     /// Encodes the request's frame.
@@ -99,7 +104,7 @@ impl<'a> Request<'a> {
         payload.extend_from_slice(&method_id(self.method).to_le_bytes());
         let encode = |tag: u8, value: &[u8]| [&[tag], &(value.len() as u16).to_le_bytes()[..], value].concat();
         let mut fields = if self.metadata.is_empty() { Vec::new() } else { encode(field::METADATA, self.metadata) };
-        fields.extend(self.field.iter().flat_map(|(tag, value)| encode(*tag, &value.to_le_bytes())));
+        fields.extend(self.fields.iter().flat_map(|(tag, value)| encode(*tag, &value.to_le_bytes())));
         payload.push(u8::from(!fields.is_empty()));
         if !fields.is_empty() {
             payload.extend_from_slice(&(fields.len() as u16).to_le_bytes());
