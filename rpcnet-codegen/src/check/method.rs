@@ -3,7 +3,7 @@
 use quote::{ToTokens, format_ident};
 use syn::ext::IdentExt;
 use syn::punctuated::Punctuated;
-use syn::{Attribute, FnArg, GenericParam, Meta, Receiver, Signature, Token, WherePredicate};
+use syn::{Attribute, FnArg, GenericParam, Meta, Receiver, Signature, Token, TypeParamBound, WherePredicate};
 
 use super::{OR_SKIP, to_source};
 use crate::attributes::conditional_metas;
@@ -11,6 +11,7 @@ use crate::errors::Errors;
 use crate::model::Method;
 use crate::names::{Names, RESERVED_BY_CLIENT, TABLE, mentions};
 use crate::options::{METHOD_OPTIONS, is_rpc};
+use crate::stream;
 
 pub(super) fn run(names: &Names, method: &Method, errors: &mut Errors) {
     let signature = &method.original.sig;
@@ -130,13 +131,29 @@ fn generic_method(signature: &Signature, errors: &mut Errors) {
     let message = format!(
         "generic methods are not supported: write one method for each type, without type parameters and `where`, {OR_SKIP}"
     );
-    let bounds_type = |predicate: &WherePredicate| !matches!(predicate, WherePredicate::Lifetime(_));
     if generics.params.iter().any(|parameter| !matches!(parameter, GenericParam::Lifetime(_))) {
         errors.at(&generics.params, message);
     } else if let Some(clause) =
-        generics.where_clause.as_ref().filter(|clause| clause.predicates.iter().any(bounds_type))
+        generics.where_clause.as_ref().filter(|clause| !clause.predicates.iter().all(always_holds))
     {
         errors.at(clause, message);
+    }
+}
+
+/// Returns whether a predicate holds for each call of a handler, which is `Send + Sync + 'static`.
+fn always_holds(predicate: &WherePredicate) -> bool {
+    let is_implied = |bound: &TypeParamBound| match bound {
+        TypeParamBound::Trait(bound) => {
+            bound.path.segments.last().is_some_and(|last| last.ident == "Send" || last.ident == "Sync")
+        }
+        other => matches!(other, TypeParamBound::Lifetime(_)),
+    };
+    match predicate {
+        WherePredicate::Type(of) => {
+            stream::last_segment(&of.bounded_ty).is_some_and(|last| last.ident == "Self")
+                && of.bounds.iter().all(is_implied)
+        }
+        other => matches!(other, WherePredicate::Lifetime(_)),
     }
 }
 

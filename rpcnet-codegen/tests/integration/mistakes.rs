@@ -95,6 +95,13 @@ fn unusual_but_valid_traits_are_accepted() {
 }
 
 #[test]
+fn method_may_require_only_the_bounds_that_each_handler_has() {
+    check("trait T { async fn f<'a>(&'a self) -> R where Self: Send + marker::Sync + 'a; }", &[]);
+    check("trait T { async fn f(&self) -> R where Self: Sync + Clone; }", &["generic methods"]);
+    check("trait T { async fn f(&self) -> R where Self: Sync, R: Sync; }", &["generic methods"]);
+}
+
+#[test]
 fn the_expansion_of_an_invalid_service_defines_all_names() {
     let service = "pub(crate) trait Greeting {}";
     let skeleton = rpcnet_codegen::expand("".parse().expect("nothing"), service.parse().expect("tokens"), |_| None);

@@ -95,6 +95,27 @@ async fn trait_is_served_although_its_client_cannot_implement_it() {
 }
 
 #[rpcnet::service]
+#[async_trait]
+trait Bounded {
+    async fn length<'a>(&'a self, text: &'a str) -> StoreResult<usize>
+    where
+        Self: Send + Sync + 'a,
+    {
+        Ok(text.len())
+    }
+}
+
+impl Bounded for () {}
+
+#[tokio::test]
+async fn method_with_bounds_on_self_is_remote() -> StoreResult<()> {
+    let client = BoundedClient::new(InProcess::new(BoundedServer::new(())));
+    let remote: &(dyn Bounded + Send + Sync) = &client;
+    assert_eq!(remote.length("abc").await?, 3);
+    Ok(())
+}
+
+#[rpcnet::service]
 trait Released {
     async fn hour(&self) -> StoreResult<u8> {
         Ok(12)
