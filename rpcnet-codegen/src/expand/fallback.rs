@@ -9,14 +9,20 @@ use proc_macro2::{Ident, TokenStream};
 use quote::{format_ident, quote, quote_spanned};
 use syn::ext::IdentExt;
 
+use super::handler::without_options;
 use crate::model::Service;
 use crate::names::Names;
 
 /// Returns code that reports `error` and defines the names of all items of the service.
 pub(crate) fn skeleton(service: &Service, error: &syn::Error) -> TokenStream {
     let Names { service: name, handler, methods, client, blocking, server, .. } = Names::of(service);
-    let names: Vec<_> = [name, handler, methods, client, server].into_iter().chain(blocking).collect();
-    refused(service, error, &names, &None)
+    // Without the trait, rustc would report each `Self::Error` in its implementations as ambiguous.
+    let keeps_trait = service.async_trait.is_used() && service.open_error.is_some();
+    let definition = keeps_trait.then(|| without_options(service));
+    let name = (!keeps_trait).then_some(name);
+    let names: Vec<_> = name.into_iter().chain([handler, methods, client, server]).chain(blocking).collect();
+    let refused = refused(service, error, &names, &None);
+    quote!(#definition #refused)
 }
 
 /// Returns code that reports `error` and defines `names`, with the attribute `cfg` on both.

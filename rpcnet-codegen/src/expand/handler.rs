@@ -7,7 +7,7 @@ use syn::spanned::Spanned;
 use syn::{Attribute, ItemTrait, Signature, TraitItem, TraitItemFn, Type, parse_quote_spanned};
 
 use super::{Context, Reader, supertraits};
-use crate::model::{Argument, Method, Output};
+use crate::model::{Argument, Method, Output, Service};
 use crate::names::{at_attribute, generated_at, located, mentions};
 use crate::options::is_rpc;
 use crate::stream;
@@ -16,7 +16,7 @@ pub(super) fn expand(context: &Context<'_>) -> TokenStream {
     let Context { service, names, hidden, deprecated, .. } = context;
     let name = &service.original.ident;
     let handler = &names.handler;
-    let definition = if service.async_trait.is_used() { without_options(context) } else { with_send_futures(context) };
+    let definition = if service.async_trait.is_used() { without_options(service) } else { with_send_futures(context) };
     let marker = supertraits::marker(context);
     let allow = (!deprecated.is_empty()).then(|| quote!(#[allow(deprecated)]));
     let aliased = at_attribute(name);
@@ -39,8 +39,9 @@ pub(super) fn expand(context: &Context<'_>) -> TokenStream {
 }
 
 /// Returns the trait as it is written, for `#[async_trait]`. Further bounds would break implementations such as for `&T`.
-fn without_options(context: &Context<'_>) -> TokenStream {
-    let mut definition = context.service.original.clone();
+pub(super) fn without_options(service: &Service) -> TokenStream {
+    let mut definition = service.original.clone();
+    definition.attrs.retain(|attribute| !is_rpc(attribute.path()));
     for item in &mut definition.items {
         if let TraitItem::Fn(method) = item {
             method.attrs.retain(|attribute| !is_rpc(attribute.path()));

@@ -116,6 +116,16 @@ fn the_expansion_of_an_invalid_service_defines_all_names() {
 }
 
 #[test]
+fn refused_trait_keeps_its_associated_error_for_implementations() {
+    let service = "#[async_trait] trait T { type E; #[rpc(idempotent)] async fn f(&self) -> Result<u8, Self::E>; }";
+    let skeleton = rpcnet_codegen::expand(TokenStream::new(), service.parse().expect("tokens"), |_| None);
+    let file: syn::File = syn::parse2(skeleton).expect("a skeleton that is Rust");
+    let [definition, _errors, names] = &*file.items else { panic!("the trait, its errors and one import") };
+    assert_eq!(definition, &syn::parse_str(&service.replace("#[rpc(idempotent)]", "")).expect("a trait"));
+    assert_eq!(names, &syn::parse_quote! { use __T_refused::{THandler, TMethods, TClient, TServer,}; });
+}
+
+#[test]
 fn expansion_in_an_editor_includes_the_valid_methods_of_an_incomplete_trait() {
     let check = |half: &str| {
         let service = format!(
