@@ -164,6 +164,10 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
     ///
     /// An IP address may use 6/7 of the default, and half of a value that is set. Beyond that, its calls fail with
     /// `RESOURCE_EXHAUSTED`.
+    ///
+    /// Uploads whose handlers do not read yet get half as much again, with the same shares. Beyond that, their clients
+    /// wait. If they block another request of their connection for a third of the
+    /// [stall timeout](Self::with_stall_timeout), the longest waiting uploads fail with `RESOURCE_EXHAUSTED`.
     pub fn with_max_memory_for_messages(mut self, bytes: usize) -> Self {
         self.settings.memory_bytes_max = Some(bytes);
         self

@@ -51,12 +51,28 @@ pub(crate) fn no_memory(_: Exhausted) -> ConnectError {
     exhausted("gRPC call failed; see `with_max_memory_for_messages`", message)
 }
 
+/// Ends an upload whose unread data has blocked its connection.
+pub(crate) fn evicted() -> ConnectError {
+    with_executed(status(ErrorCode::ResourceExhausted, EVICTED), Executed::Maybe)
+}
+
+pub(crate) fn log_eviction() {
+    log_exhaustion("gRPC upload cancelled", EVICTED);
+}
+
+const EVICTED: &str = "the gateway has no memory left for uploads whose handlers do not read: start fewer at once, or \
+                       raise its `with_max_memory_for_messages`";
+
 fn exhausted(problem: &'static str, message: &str) -> ConnectError {
+    log_exhaustion(problem, message);
+    status(ErrorCode::ResourceExhausted, message)
+}
+
+fn log_exhaustion(problem: &'static str, message: &str) {
     static LOG: LogLimit = LogLimit::new();
     if let Some(suppressed) = LOG.next_line(problem) {
         tracing::warn!(suppressed, "{problem}: {message}");
     }
-    status(ErrorCode::ResourceExhausted, message)
 }
 
 pub(crate) fn of_response(method: &BoundMethod, error: &TranscodeError) -> ConnectError {

@@ -16,6 +16,7 @@ use rpcnet_gateway::{Account, Charge, Exhausted, InFlight};
 
 use crate::{
     activity::{Active, Activity},
+    http2::Eviction,
     state::State,
     text_mode::Mode,
 };
@@ -25,6 +26,8 @@ pub(crate) struct Exchange {
     pub(crate) state: Arc<State>,
     pub(crate) memory: Arc<Account>,
     pub(crate) mode: Mode,
+    /// `None` unless the request is an upload over HTTP/2 to the gateway's own listener.
+    pub(crate) eviction: Option<Eviction>,
     /// A large single request, until the call takes it. connectrpc would keep its memory during the call.
     pub(crate) request: Mutex<Option<Bytes>>,
     /// The time in which a single request has arrived. connectrpc starts its deadline afterwards.
@@ -46,12 +49,14 @@ impl Exchange {
         memory: &Arc<Account>,
         activity: &Arc<Activity>,
         mode: Mode,
+        eviction: Option<Eviction>,
     ) -> Result<Arc<Self>, Exhausted> {
         Ok(Arc::new(Self {
             _guards: (state.drain.begin(), activity.begin(), memory.charge(EXCHANGE_BYTES)?),
             state: Arc::clone(state),
             memory: Arc::clone(memory),
             mode,
+            eviction,
             request: Mutex::default(),
             upload_time: OnceLock::new(),
             requests: Mutex::default(),

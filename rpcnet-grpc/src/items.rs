@@ -1,4 +1,4 @@
-//! Passes a stream of responses on, until its client stalls or the gateway shuts down.
+//! Passes a stream of responses on, until its client stalls, its upload is evicted or the gateway shuts down.
 
 use std::{
     sync::Arc,
@@ -15,15 +15,32 @@ use rpcnet::{ErrorKind, Executed, RpcError};
 use rpcnet_gateway::{DrainPhase, InFlight, StalledStreams};
 use tokio::{sync::mpsc, task::JoinSet};
 
-use crate::{batch::Items, errors, exchange::Exchange};
+use crate::{batch::Items, errors, exchange::Exchange, http2::Eviction};
 
 pub(crate) type Responses<T> = BoxStream<'static, Result<T, ConnectError>>;
 
 /// Ends a stream with an error when the shutdown reaches `phase`.
-pub(crate) fn until<T: 'static>(phase: DrainPhase, mut in_flight: InFlight, mut items: Responses<T>) -> Responses<T> {
-    let mut reached = Box::pin(async move { in_flight.reached(phase).await }.fuse());
-    Box::pin(stream::poll_fn(move |cx| match reached.poll_unpin(cx) {
-        Poll::Ready(()) => Poll::Ready(Some(Err(errors::stopped(Executed::Maybe)))),
+pub(crate) fn until<T: 'static>(phase: DrainPhase, mut in_flight: InFlight, items: Responses<T>) -> Responses<T> {
+    let stopped = async move {
+        in_flight.reached(phase).await;
+        errors::stopped(Executed::Maybe)
+    };
+    until_error(stopped, items)
+}
+
+/// Ends a stream with an error when the upload of its call is evicted.
+pub(crate) fn until_evicted<T: 'static>(eviction: Option<Eviction>, items: Responses<T>) -> Responses<T> {
+    let Some(eviction) = eviction else { return items };
+    until_error(eviction.happened().map(|()| errors::evicted()), items)
+}
+
+fn until_error<T: 'static>(
+    error: impl Future<Output = ConnectError> + Send + 'static,
+    mut items: Responses<T>,
+) -> Responses<T> {
+    let mut error = Box::pin(error.fuse());
+    Box::pin(stream::poll_fn(move |cx| match error.poll_unpin(cx) {
+        Poll::Ready(error) => Poll::Ready(Some(Err(error))),
         Poll::Pending => items.poll_next_unpin(cx),
     }))
 }

@@ -12,10 +12,11 @@ use std::{
 use bytes::Bytes;
 use connectrpc::{
     CompressionPolicy, ConnectError, Limits, Protocol,
-    dispatcher::Dispatcher,
+    dispatcher::{Dispatcher, MethodDescriptor},
     router::MethodKind,
     service::{ConnectRpcBody, ConnectRpcService},
 };
+use futures::future::OptionFuture;
 use http_body_util::Full;
 use hyper::{HeaderMap, Method, Request, Response, body::Body, header::CONTENT_TYPE, http::request::Parts};
 use rpcnet::{
@@ -31,7 +32,7 @@ use crate::{
     activity::Activity,
     browsers,
     dispatcher::Methods,
-    errors::{no_memory, of_channel, refused, stopped},
+    errors::{evicted, no_memory, of_channel, refused, stopped},
     exchange::Exchange,
     requests::Reader,
     response,
@@ -177,21 +178,33 @@ impl<C: Channel> CallerService<C> {
         response
     }
 
-    /// Counts a request, and serves it unless a shutdown cancels it.
+    /// Returns whether a request is for a method with a stream of requests.
+    pub(crate) fn streams_requests(&self, head: &Parts) -> bool {
+        self.method(head).is_some_and(|method| streams_requests(&method))
+    }
+
+    fn method(&self, head: &Parts) -> Option<MethodDescriptor> {
+        let path = head.uri.path();
+        self.protocols.dispatcher().lookup(path.strip_prefix('/').unwrap_or(path))
+    }
+
+    /// Counts a request, and serves it unless a shutdown or an eviction cancels it.
     async fn admit<B: Body<Data = Bytes> + Send + 'static>(
         &self,
-        head: Parts,
+        mut head: Parts,
         body: B,
         protocol: Protocol,
         mode: Mode,
     ) -> Result<Response<ResponseBody>, ConnectError> {
-        let exchange =
-            Exchange::begin(&self.state, &self.memory, &self.activity, mode).map_err(no_memory).map_err(refused)?;
+        let exchange = Exchange::begin(&self.state, &self.memory, &self.activity, mode, head.extensions.remove());
+        let exchange = exchange.map_err(no_memory).map_err(refused)?;
         if self.state.drain.phase() >= self.refuses_from {
             return Err(stopped(Executed::No));
         }
+        let eviction = OptionFuture::from(exchange.eviction.clone().map(|eviction| Box::pin(eviction.happened())));
         let response = tokio::select! {
             biased;
+            Some(()) = eviction => return Err(evicted()),
             response = self.dispatch(head, body, &exchange) => response?,
             () = async { self.state.drain.begin().reached(DrainPhase::Cancelling).await } => {
                 return Err(stopped(Executed::Maybe));
@@ -237,12 +250,10 @@ impl<C: Channel> CallerService<C> {
         body: B,
         exchange: &Exchange,
     ) -> Result<Option<Bytes>, ConnectError> {
-        let path = head.uri.path();
-        let method = self.protocols.dispatcher().lookup(path.strip_prefix('/').unwrap_or(path));
-        let Some((method, detected)) = method.zip(Protocol::detect(&head.headers)) else { return Ok(None) };
+        let Some((method, detected)) = self.method(head).zip(Protocol::detect(&head.headers)) else { return Ok(None) };
         let bytes_max = method.limits.unwrap_or(*self.protocols.limits()).max_message_size();
         let reader = Reader::new(body, exchange, bytes_max);
-        if matches!(method.kind, MethodKind::ClientStreaming | MethodKind::BidiStreaming) {
+        if streams_requests(&method) {
             let encoding = head.headers.get(detected.protocol.content_encoding_header());
             let encoding = encoding.and_then(|name| name.to_str().ok()).map(str::to_owned);
             *exchange.requests.lock() = Some(reader.messages(encoding));
@@ -254,4 +265,8 @@ impl<C: Channel> CallerService<C> {
         // Only the health service has limits of its own, and it reads its requests itself.
         Ok(Some(if detected.is_streaming && method.limits.is_none() { exchange.withhold(whole) } else { whole }))
     }
+}
+
+fn streams_requests(method: &MethodDescriptor) -> bool {
+    matches!(method.kind, MethodKind::ClientStreaming | MethodKind::BidiStreaming)
 }

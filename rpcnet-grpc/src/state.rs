@@ -68,6 +68,9 @@ pub(crate) struct State {
     pub(crate) settings: Settings,
     pub(crate) drain: Drain,
     pub(crate) memory: Arc<Budget>,
+    /// The memory for the unread data of uploads. It is separate, because senders wait for it: unread data must not make
+    /// messages fail.
+    pub(crate) unread_uploads: Arc<Budget>,
     pub(crate) compression: CompressionRegistry,
     /// The protocol limits the metadata of calls to a remote server.
     pub(crate) metadata_bytes_max: usize,
@@ -85,11 +88,10 @@ impl State {
         let drain = Drain::default();
         let beyond_cap = server.as_ref().map(|server| server.timeout_max() + CAP_MARGIN);
         let default_timeout = settings.default_timeout.or(beyond_cap);
+        let budget = if settings.memory_bytes_max.is_some() { Budget::new } else { Budget::for_shared_addresses };
         Self {
-            memory: match settings.memory_bytes_max {
-                Some(bytes) => Budget::new(bytes),
-                None => Budget::for_shared_addresses(settings.memory_bytes()),
-            },
+            memory: budget(settings.memory_bytes()),
+            unread_uploads: budget(settings.memory_bytes() / UNREAD_UPLOADS_DIVISOR),
             compression: gzip::registry(),
             metadata_bytes_max: if server.is_some() { Metadata::LOCAL_BYTES_MAX } else { Metadata::MAX_BYTES },
             stalled: server.is_none().then(|| Arc::new(StalledStreams::new(settings.stalled_streams_max))),
@@ -107,3 +109,6 @@ const CAP_MARGIN: Duration = Duration::from_millis(100);
 /// The default memory for messages, and the number of requests of the maximum size that it holds at least.
 const MEMORY_BYTES: usize = 512 << 20;
 const LARGEST_REQUESTS: usize = 16;
+
+/// Unread uploads get this fraction of the memory for messages, in addition to it.
+const UNREAD_UPLOADS_DIVISOR: usize = 2;

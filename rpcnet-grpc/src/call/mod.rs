@@ -267,9 +267,10 @@ impl<C: Channel> Call<C> {
     }
 }
 
-/// Returns the body of a stream of responses, which a shutdown cancels.
+/// Returns the body of a stream of responses, which a shutdown or an eviction cancels.
 fn body(envelopes: Responses<Bytes>, exchange: Arc<Exchange>) -> EncodedStream {
     let in_flight = exchange.state.drain.begin();
+    let envelopes = items::until_evicted(exchange.eviction.clone(), envelopes);
     items::bypass(items::until(DrainPhase::Cancelling, in_flight, envelopes), exchange)
 }
 

@@ -12,6 +12,7 @@ mod lifecycle;
 mod limits;
 mod shop;
 mod streams;
+mod uploads;
 mod web;
 
 type TestResult<T = ()> = Result<T, Box<dyn std::error::Error>>;
