@@ -25,6 +25,8 @@ from ._errors import (
 from ._frames import (
     CLASS_FIELD,
     CRITICAL,
+    DEPTH_FIELD,
+    DEPTH_MAX,
     FORWARDED_FIELD,
     OWNER_ENTRY,
     REQUEST_HEAD,
@@ -149,6 +151,7 @@ class Context:
 
     def __post_init__(self) -> None:
         self._runs_to_end = False
+        self._depth = 0  # The number of handlers that wait for the call.
         self._origin: object = None  # The `Session.identity` of its connection.
         self._batch_entry: Entry | None = None  # Set if the handler has stopped waiting for a running batch.
         self._keep_slot: Callable[[], Callable[[], None]] | None = None
@@ -255,10 +258,12 @@ class Call:
         self._inherited: Metadata = {}
         self._repeated: Metadata = {}  # The server's entries that each resumption has.
         self.origin: object = None  # Identifies the connection of the handler that makes this call.
+        self._depth = 0  # The number of handlers that wait for this call.
         self.waits_for_memory = False  # Set once a server has refused the call for lack of memory.
         context = CURRENT.get()
         if context and not context.has_ended:
             self.origin = context._origin
+            self._depth = min(context._depth + 1, DEPTH_MAX)
             if not context._runs_to_end:
                 self.deadline = min(self.deadline, context.deadline or inf)
             self._inherited = context.propagated
@@ -297,6 +302,8 @@ class Call:
     def head(self, id: int, deadline: float, size_field: int | None = None) -> bytes:
         """Returns the head of a request. `size_field` is the tag of a field for the size of the message."""
         fields = self.fields
+        if self._depth:
+            fields = with_field(fields, DEPTH_FIELD, bytes([self._depth]))
         if size_field:
             fields = with_field(fields, size_field, U32.pack(len(self.message)))
         time_left_ms = 0

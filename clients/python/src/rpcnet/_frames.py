@@ -63,6 +63,8 @@ USER_FIELD = 0x09
 SIZE_FIELD = 0x0B
 WAITING_FIELD = 0x0C
 CREDIT_FIELD = 0x0D
+DEPTH_FIELD = 0x0E
+DEPTH_MAX = 255
 OWNER_ENTRY = "rpcnet-owner"
 TICKET_ENTRY = "rpcnet-ticket"
 TICKET_ONLY_ENTRY = "rpcnet-ticket-only"
@@ -191,6 +193,12 @@ def read_fields(payload: bytes, at: int) -> tuple[dict[int, bytes], bytes]:
     if flags != 1 or at != end or end > len(payload):
         raise Violation("invalid flags or fields in a head")
     return fields, payload[end:]
+
+
+def read_depth(fields: dict[int, bytes]) -> int:
+    """Returns the number of handlers that wait for a request."""
+    value = fields.get(DEPTH_FIELD)
+    return value[0] if value else 0
 
 
 def read_metadata(fields: dict[int, bytes]) -> tuple[dict[str, bytes], dict[str, bytes]]:

@@ -71,6 +71,8 @@ class Incoming:
         self._reader = reader
         self._context = Context(*wire.read_metadata(fields), deadline)
         self._context._origin = session.identity
+        if fields:
+            self._context._depth = wire.read_depth(fields)
         self._is_streaming = is_streaming
         # The first limit of the responses, if they need credit.
         self.first_limit: int | None = None
