@@ -5,6 +5,7 @@ This package obeys credit, and grants none: its connections have no window that 
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from struct import Struct
 
 from . import _frames as wire
@@ -16,16 +17,51 @@ FIRST_LIMIT = 16 << 10
 UNANNOUNCED_BYTES_MAX = 8 << 10
 _GRANT = Struct("<QQB")  # The stream's id, its limit and the flags.
 _AWAITED = 0x01
+_SCARCE = 0x02
+_UNUSED = Struct("<QQ")  # The stream's id, and the bytes that it returns.
+# The time between two looks for unused credit.
+LOOK_INTERVAL = 0.5
+_KEPT_BYTES_MIN = 16 << 10
+_RETURNED_BYTES_MIN = 16 << 10
+# A stream keeps the credit for this many intervals at its latest rate.
+_KEPT_INTERVALS = 2
+
+
+@dataclass(slots=True)
+class _Sender:
+    """The credit of one stream, without the allowance."""
+
+    stream: Stream
+    on_grant: Callable[[], None]
+    highest_limit: int
+    returned: int = 0
+    offset_at_look: int | None = None
+
+    def limit(self) -> int:
+        return self.highest_limit - self.returned
+
+    def unused(self) -> int:
+        """Returns the credit that the stream could give up."""
+        return 0 if self.highest_limit >= UNLIMITED or self.stream.is_end_sent else self.limit() - self.stream.sent
+
+    def look(self) -> int:
+        """Records the stream's offset. Returns the credit that it does not need."""
+        previous = self.offset_at_look
+        self.offset_at_look = self.stream.sent
+        if previous is None or self.stream.outbox:
+            return 0
+        return self.unused() - max(_KEPT_BYTES_MIN, _KEPT_INTERVALS * (self.stream.sent - previous))
 
 
 class Credits:
-    """Applies the credit frames of a control stream, and sends reports on it."""
+    """Applies the credit frames of a control stream, and sends reports and unused credit on it."""
 
     def __init__(self, control: Stream) -> None:
         self._control = control
-        self._senders: dict[int, tuple[Stream, Callable[[], None]]] = {}
+        self._senders: dict[int, _Sender] = {}
         self._allowance = 0
         self._borrower: Stream | None = None  # The stream that uses the allowance.
+        self._is_look_due = False
 
     @contextmanager
     def obeyed_by(
@@ -33,7 +69,7 @@ class Credits:
     ) -> Iterator[None]:
         """Applies the grants for a stream that has sent nothing yet. Without `first_limit`, it needs no credit."""
         stream.granted = UNLIMITED if first_limit is None else first_limit
-        self._senders[stream.id] = (stream, on_grant)
+        self._senders[stream.id] = _Sender(stream, on_grant, stream.granted)
         try:
             yield
         finally:
@@ -43,14 +79,35 @@ class Credits:
 
     def on_grant(self, payload: bytes) -> None:
         """Raises `Violation` for an invalid frame. Ignores a stream whose call has ended."""
-        stream_id, limit, _ = wire.unpack(_GRANT, payload)
-        if stream_id not in self._senders:
+        stream_id, limit, flags = wire.unpack(_GRANT, payload)
+        if flags & _SCARCE:
+            self._schedule_look()
+        sender = self._senders.get(stream_id)
+        if not sender:
             return
-        stream, on_grant = self._senders[stream_id]
-        if self._borrower is stream and limit >= self._allowance:
+        sender.highest_limit = max(sender.highest_limit, limit)
+        if self._borrower is sender.stream and sender.limit() >= self._allowance:
             self._borrower = None
-        stream.grant(limit)
-        on_grant()
+        sender.stream.grant(sender.limit())
+        sender.on_grant()
+
+    def _schedule_look(self) -> None:
+        if not self._is_look_due:
+            self._is_look_due = True
+            self._control.mux.loop.call_later(LOOK_INTERVAL, self._look)
+
+    def _look(self) -> None:
+        """Returns the credit that idle streams do not need."""
+        self._is_look_due = False
+        for sender in self._senders.values():
+            spare = sender.look()
+            if spare >= _RETURNED_BYTES_MIN and self._has_room():
+                sender.returned += spare
+                self._control.write(wire.frame(wire.UNUSED, _UNUSED.pack(sender.stream.id, spare)))
+                if sender.stream is not self._borrower:
+                    sender.stream.granted = sender.limit()
+            if sender.unused() >= _KEPT_BYTES_MIN + _RETURNED_BYTES_MIN:
+                self._schedule_look()
 
     def on_allowance(self, payload: bytes) -> None:
         """Raises `Violation` for an invalid frame."""
@@ -71,6 +128,9 @@ class Credits:
         self._report(stream, 0)
 
     def _report(self, stream: Stream, flags: int) -> None:
-        # A peer that does not read must not make reports accumulate. One for each stream is far below this size.
-        if len(self._control.outbox) <= QUEUED_BYTES:
+        if self._has_room():
             self._control.write(wire.frame(wire.CREDIT, _GRANT.pack(stream.id, 0, flags)))
+
+    def _has_room(self) -> bool:
+        # A peer that does not read must not make frames accumulate. One for each stream is far below this size.
+        return len(self._control.outbox) <= QUEUED_BYTES
