@@ -31,7 +31,8 @@ class PlayedServer:
         self._read = defaultdict(int)
         self._sent = defaultdict(int)
         self._unsent = defaultdict(bytearray)
-        self._windows = defaultdict(lambda: 1 << 20)
+        self._windows = {}
+        self._client = qmux.Parameters()
         self._pings = 0
         self._pongs = 0
 
@@ -52,7 +53,8 @@ class PlayedServer:
     def write(self, id, data):
         unsent = self._unsent[id]
         unsent += data
-        while size := min(len(unsent), _PART_BYTES, self._windows[id] - self._sent[id]):
+        first_window = self._client.peer_stream_window if id & qmux.OF_SERVER else self._client.own_stream_window
+        while size := min(len(unsent), _PART_BYTES, self._windows.get(id, first_window) - self._sent[id]):
             kind = qmux.STREAM | qmux.HAS_OFFSET | qmux.HAS_LENGTH
             self._send(varints(kind, id, self._sent[id], size) + unsent[:size])
             self._sent[id] += size
@@ -72,15 +74,22 @@ class PlayedServer:
     def has_unread(self, id):
         return len(self.received[id]) > self._read[id]
 
+    def sent(self, *ids):
+        """Returns the bytes that the windows of these streams have permitted."""
+        return sum(self._sent[id] for id in ids)
+
+    def _traffic(self):
+        return sum(map(len, self.received.values())) + sum(self._sent.values())
+
     async def settle(self):
-        """Waits until the client has sent all that it can."""
+        """Waits until both ends have sent all that they can."""
         quiet = 0
         while quiet < _QUIET_ROUND_TRIPS:
-            before = sum(map(len, self.received.values()))
+            before = self._traffic()
             self._send(varints(qmux.PING, self._pings))
             self._pings += 1
             await self.changed.until(lambda: self._pongs == self._pings)
-            quiet = quiet + 1 if before == sum(map(len, self.received.values())) else 0
+            quiet = quiet + 1 if before == self._traffic() else 0
 
     async def offsets(self, *ids):
         """Returns the offsets at which streams come to rest."""
@@ -100,8 +109,10 @@ class PlayedServer:
                 if kind & qmux.IS_LAST:
                     self.ended.add(id)
                 continue
-            numbers, _, at = qmux.read_other_frame(kind, frames, at)
-            if kind == qmux.PING:
+            numbers, data, at = qmux.read_other_frame(kind, frames, at)
+            if kind == qmux.PARAMETERS:
+                self._client = qmux.Parameters.read(data)
+            elif kind == qmux.PING:
                 self._send(varints(qmux.PONG, numbers[0]))
             elif kind == qmux.PONG:
                 self._pongs = numbers[0] + 1

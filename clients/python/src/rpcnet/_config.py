@@ -44,6 +44,9 @@ class Config:
     # Patterns, as in `allow`, for the peers that may name the user of a call. With any, the services require a user.
     trusted_directors: Sequence[str] = ()
     public: Sequence[str] = ()  # The services and methods that need no user, as "Service" or "Service.method".
+    # The bytes of requests that the services hold, on all connections together, before senders wait. By default, an
+    # eighth of the memory of the control group or the machine, between 128 MiB and 2 GiB.
+    memory_budget: int | None = None
 
     def __post_init__(self) -> None:
         for name in _LIMITS:
@@ -52,6 +55,8 @@ class Config:
                 continue
             if not 0 < value < 1 << 32:
                 raise ValueError(f"invalid `{name}`: it must be above 0 and below 2**32")
+        if self.memory_budget is not None and not self.memory_budget > 0:
+            raise ValueError("invalid `memory_budget`: use a number of bytes above 0")
         if self.ca_file == "" or (self.key_file is not None and self.cert_file is None):
             raise ValueError("invalid certificates: `ca_file` is empty, or `key_file` is set without `cert_file`")
         check_headers(self.websocket_headers)

@@ -265,6 +265,7 @@ class Reader:
                 message = "the stream was started on another event loop: read it there, or make a new call"
                 raise RpcError(ErrorKind.CONFIGURATION, Executed.MAYBE, message)
             else:
+                stream.on_starved(end)
                 stream.readable.clear()
                 await stream.readable.wait()
 

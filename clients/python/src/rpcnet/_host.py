@@ -1,4 +1,4 @@
-"""The state that all connections of a worker share: its handlers, its pools of slots and its load."""
+"""The state that all connections of a worker share: its handlers, its pools of slots, its load and its memory."""
 
 import asyncio
 import logging
@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from ._batching import batch_size_of, submitter_of
+from ._budget import Budget
 from ._call import Method, Service
 from ._config import DEFAULT_MAX_CALLS, Config
 from ._handler_chain import WorkerInterceptor
@@ -48,6 +49,7 @@ class Host:
         self.interceptors: list[WorkerInterceptor] = []
         self.pools: list[Pool] = []
         self.unanswered = 0
+        self.budget = Budget(config)
         self.abandoned = AbandonedWork(stuck_after)
         # The handler of a `no_cancel` method can outlast its connection.
         self.tasks: set[asyncio.Task[None]] = set()

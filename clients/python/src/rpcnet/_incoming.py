@@ -20,6 +20,7 @@ from ._handler_chain import HandlerChain, IncomingCall
 from ._handover import StreamCall
 from ._host import Handler
 from ._identity import is_allowed
+from ._intake import Intake
 from ._mux import QUEUED_BYTES, Stream
 from ._places import Place
 from ._progress import Progress
@@ -89,6 +90,8 @@ class Incoming:
         self._response = b""  # The result of `_entry`, once it is encoded.
         self._task: asyncio.Task[Any] | None = None
         self._status: Status | None = None  # Why the call was refused or cancelled.
+        self._intake = Intake(session.host.budget, reader, self._context._depth, is_streaming) if reader else None
+        session.host.budget.used += len(self._message)
         session.count_unanswered(1, is_streaming)
         if session.is_refusing:
             self._status = Status.DRAINING
@@ -259,6 +262,9 @@ class Incoming:
         self._task = None
         self._context.has_ended = True
         self._session.count_unanswered(-1, self._is_streaming)
+        self._session.host.budget.release(len(self._message))
+        if self._intake:
+            self._intake.close()
         if self._progress:
             self._progress.end()
         if self._slot:
@@ -306,8 +312,8 @@ class Incoming:
         method = handler.method
         if self._entry:
             return self._response or self._encode(method, method.response, self._entry.outcome.result())
-        if self._reader:
-            arguments = await self._read_arguments(method, self._reader)
+        if self._intake:
+            arguments = await self._read_arguments(method, self._intake)
         else:
             arguments = self._decode(method, self._message)
         if handler.pool and method.resume is not None and not method.no_cancel:
@@ -321,6 +327,8 @@ class Incoming:
             raise Failed(Status.EXPIRED)
         self._stage = _Stage.RUNNING
         self._context._runs_to_end = method.no_cancel
+        if self._intake and self._is_streaming:
+            self._intake.start_stream()
 
         if handler.place is Place.LOOP:
             result = handler.function(*arguments)
@@ -371,9 +379,9 @@ class Incoming:
         except RpcError as error:
             raise Failed(Status.MALFORMED, error.message) from None
 
-    async def _read_arguments(self, method: Method[Any], reader: Reader) -> list[object]:
+    async def _read_arguments(self, method: Method[Any], intake: Intake) -> list[object]:
         try:
-            kind, message = await reader.read(wire.MESSAGE)
+            kind, message = await intake.read_arguments()
         except RpcError as error:
             raise Failed(Status.MALFORMED, error.message) from None
         if kind == wire.TOO_LARGE:
@@ -383,8 +391,8 @@ class Incoming:
             # The caller may send its first request only after the start.
             on_blocking_read = self._start if method.streams_responses else lambda: None
             if (credits := self._session.credits) and not method.streams_responses:
-                self._progress = Progress(partial(credits.report_progress, reader.stream))
-            arguments.append(RequestStream(method, reader, on_blocking_read, self._progress))
+                self._progress = Progress(partial(credits.report_progress, intake.stream))
+            arguments.append(RequestStream(method, intake, on_blocking_read, self._progress))
         return arguments
 
     async def _send_from_thread(self, method: Method[Any], items: Iterable[object], thread: WorkThread) -> bytes:

@@ -20,6 +20,10 @@ from ._signal import Signal
 _WINDOW = 1 << 20
 _WINDOW_MAX = 4 << 20
 _STREAM_BYTES_PER_SECOND = 125_000_000
+# The window with which the server's bidirectional streams start, so that the memory budget decides about the rest.
+FIRST_WINDOW = 32 << 10
+# A window moves when the peer has used this part of it, or of `_WINDOW` if that is smaller.
+_WINDOW_STEPS = 4
 # The data that the first stream may send before the server's windows are known. The hello fits.
 _EARLY_BYTES = 1024
 QUEUED_BYTES = 256 << 10
@@ -50,13 +54,17 @@ class Stream:
         self.on_end: Callable[[], None] = lambda: None
         only_sends = id & (UNIDIRECTIONAL | OF_SERVER) == UNIDIRECTIONAL
         only_receives = id & (UNIDIRECTIONAL | OF_SERVER) == UNIDIRECTIONAL | OF_SERVER
+        is_served = id & (UNIDIRECTIONAL | OF_SERVER) == OF_SERVER
 
         # The peer's direction.
         self.inbox = bytearray()
         self.readable = Signal()
         self.on_input: Callable[[], None] = self.readable.set
+        self.on_starved: Callable[[int], None] = lambda _: None  # Gets the size of the frame that a reader waits for.
         self.received = 0
-        self.limit = _WINDOW
+        self.limit = FIRST_WINDOW if is_served else _WINDOW
+        # Returns an offset that `limit` is not raised beyond.
+        self.permitted: Callable[[], int] | None = (lambda: 0) if is_served else None
         self.window = _WINDOW
         self.has_ended = only_sends
         self.was_reset = False
@@ -116,8 +124,25 @@ class Stream:
         if self.is_window_due():
             self.mux.schedule(self)
 
+    def consumed(self) -> int:
+        """Returns the offset of the start of `inbox`."""
+        return self.received - len(self.inbox)
+
+    def update_window(self) -> None:
+        """Tells the peer if it may send more."""
+        if self.is_window_due():
+            self.mux.schedule(self)
+
     def is_window_due(self) -> bool:
-        return self.limit - self.received + len(self.inbox) <= self.window - _WINDOW // 4
+        consumed = self.received - len(self.inbox)
+        is_due = self.limit - consumed <= self.window - _WINDOW // _WINDOW_STEPS
+        if not is_due or not self.permitted:
+            return is_due
+        limit = self.next_limit()
+        return limit > self.limit and limit - self.limit >= min(limit - consumed, _WINDOW) // _WINDOW_STEPS
+
+    def next_limit(self) -> int:
+        return min(self.consumed() + self.window, self.permitted() if self.permitted else UNLIMITED)
 
     def drop(self) -> None:
         """Discards the data that has arrived, and asks the peer to send no more."""
@@ -186,7 +211,7 @@ class Mux:
             # The connection has no window of its own, so that unread streams cannot block the others.
             connection_window=UNLIMITED,
             own_stream_window=_WINDOW,
-            peer_stream_window=_WINDOW,
+            peer_stream_window=FIRST_WINDOW,
             unidirectional_window=_WINDOW,
             bidirectional_streams=self._bidirectional.accept_limit,
             unidirectional_streams=self._unidirectional.accept_limit,
@@ -485,7 +510,7 @@ class Mux:
         elif stream.is_window_due() and not stream.has_ended and not stream.is_dropped:
             in_flight = self.liveness.shortest_round_trip * _STREAM_BYTES_PER_SECOND
             stream.window = max(stream.window, int(min(in_flight, _WINDOW_MAX)))
-            stream.limit = stream.received - len(stream.inbox) + stream.window
+            stream.limit = stream.next_limit()
             frames.append(varints(qmux.MAX_STREAM_DATA, stream.id, stream.limit))
 
         stream_credit = min(stream.credit, stream.granted) - stream.sent

@@ -9,6 +9,7 @@ from typing import Any, TypeVar
 from . import _frames as wire
 from ._call import Method
 from ._errors import ErrorKind, Executed, RpcError
+from ._intake import Intake
 from ._progress import Progress
 
 T_co = TypeVar("T_co", covariant=True)
@@ -25,14 +26,14 @@ class RequestStream(AsyncIterator[T_co], Iterator[T_co]):
     def __init__(
         self,
         method: Method[Any],
-        reader: wire.Reader,
+        intake: Intake,
         on_blocking_read: Callable[[], None],
         progress: Progress | None = None,
     ) -> None:
         assert method.requests
         self._method = method
         self._codec = method.requests
-        self._reader = reader
+        self._intake = intake
         self._on_blocking_read = on_blocking_read
         self._progress = progress
         self._yield_at = monotonic() + _TURN_TIME
@@ -54,7 +55,7 @@ class RequestStream(AsyncIterator[T_co], Iterator[T_co]):
         if threading.get_ident() == self._loop_thread:
             raise TypeError("cannot wait for a request on the event loop: use `async for`, or a plain generator")
         try:
-            return asyncio.run_coroutine_threadsafe(self._read_for_thread(), self._reader.stream.mux.loop).result()
+            return asyncio.run_coroutine_threadsafe(self._read_for_thread(), self._intake.stream.mux.loop).result()
         except StopAsyncIteration:
             raise StopIteration from None
 
@@ -63,14 +64,14 @@ class RequestStream(AsyncIterator[T_co], Iterator[T_co]):
         return await anext(self)
 
     async def _read(self) -> T_co:
-        if self._reader.stream.inbox:
+        if self._intake.stream.inbox:
             if self._progress:
                 self._progress.on_read()
             # A handler that computes between its reads would otherwise hold up all other calls, and the reports.
             if monotonic() >= self._yield_at:
                 await asyncio.sleep(0)
                 self._yield_at = monotonic() + _TURN_TIME
-        kind, message = await self._reader.read(wire.MESSAGE, wire.END)
+        kind, message = await self._intake.read_item()
         if kind == wire.END:
             raise StopAsyncIteration
         if kind == wire.TOO_LARGE:

@@ -105,6 +105,10 @@ class Session:
     async def serve(self, kind: bytes, reader: Reader) -> None:
         """Serves a stream that the server has opened."""
         is_permitted = self._control and not reader.stream.id & UNIDIRECTIONAL
+        if kind in (wire.CONTROL, wire.LANE):
+            # Small calls and credit never wait for the memory budget.
+            reader.stream.permitted = None
+            reader.stream.update_window()
         if kind == wire.CONTROL and reader.stream.id == 1:
             await self._serve_control(reader)
         elif kind == wire.LANE and is_permitted and self._lanes < _LANES_MAX:
