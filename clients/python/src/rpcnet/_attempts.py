@@ -16,6 +16,7 @@ from ._credit import FIRST_LIMIT, UNANNOUNCED_BYTES_MAX
 from ._errors import ErrorKind, Executed, RpcError, Status, Violation, expired, from_status
 from ._lane import Request
 from ._permits import Permits
+from ._sharing import Message
 from ._threads import WorkThread
 from ._watch import Health
 from .codec import Codec
@@ -186,7 +187,7 @@ class StreamAttempt(Attempt):
             size_field = wire.WAITING_FIELD if self._withholds_message else wire.SIZE_FIELD
         stream.write(wire.CALL + wire.frame(wire.REQUEST, call.head(0, call.start_deadline, size_field)))
         if not self._withholds_message:
-            stream.write(wire.message_frames(call.message))
+            wire.write_message(stream, call.message)
 
     def _start_streaming(self) -> None:
         call = self.call
@@ -197,14 +198,14 @@ class StreamAttempt(Attempt):
         stream.write(wire.STREAMING + wire.frame(wire.REQUEST, call.head(0, call.deadline)))
         self._write_message(call.message)
 
-    def _write_message(self, message: bytes) -> None:
+    def _write_message(self, message: Message) -> None:
         """Writes the arguments or a request of a streaming call."""
         connection = self.connection
         stream = self._reader.stream
         if len(message) > UNANNOUNCED_BYTES_MAX and connection.limits_requests:
             stream.write(wire.frame(wire.SIZE, wire.U32.pack(len(message))))
-        stream.write(wire.message_frames(message))
-        if stream.sent + len(stream.outbox) > stream.granted and connection.credits:
+        wire.write_message(stream, message)
+        if stream.sent + stream.unsent() > stream.granted and connection.credits:
             connection.credits.borrow_allowance(stream)
 
     def _on_grant(self) -> None:
@@ -239,7 +240,7 @@ class StreamAttempt(Attempt):
             if kind == wire.RESPONSE:
                 return message
             self._withholds_message = False
-            self._reader.stream.write(wire.message_frames(self.call.message))
+            wire.write_message(self._reader.stream, self.call.message)
         kind, message = await self.read(wire.STARTED if self.call.method.streams_responses else wire.RESPONSE)
         if kind == wire.RESPONSE:
             return message

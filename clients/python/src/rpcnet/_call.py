@@ -44,6 +44,7 @@ from ._messages import Refusal, pack
 from ._owner import Owner
 from ._reading import decode
 from ._retry import ATTEMPTS_MAX, KEEPS_LOSING, Verdict, verdict_for
+from ._sharing import SHARED_BYTES_MIN, Message, share
 from .codec import Codec, Fields, Mismatch
 
 if TYPE_CHECKING:
@@ -251,7 +252,8 @@ class Call:
     def __init__(self, method: Method[Any], arguments: object, options: Options, default_timeout: float) -> None:
         self.method = method
         self.options = options
-        self.message = method.encode(method.arguments, arguments)
+        message = method.encode(method.arguments, arguments)
+        self.message: Message = message if len(message) < SHARED_BYTES_MIN else share(message, arguments)
         timeout = method.timeout if options.timeout is None else options.timeout
         # The default timeout does not limit a whole stream, so it is no part of `deadline`.
         self.deadline = inf if timeout is None else monotonic() + timeout

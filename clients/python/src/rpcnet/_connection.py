@@ -19,6 +19,7 @@ from ._mux import Mux, Stream
 from ._permits import Permits
 from ._qmux import UNIDIRECTIONAL
 from ._serving import Session
+from ._sharing import Message
 from ._signal import Signal, wait
 from ._watch import Watch
 
@@ -135,7 +136,7 @@ class Connection:
         self._spawn(self._read_lane(self.lane))
         self.watch.start()
 
-    def check_size(self, message: bytes) -> None:
+    def check_size(self, message: Message) -> None:
         if len(message) > self._request_bytes_max:
             text = f"the request has {len(message)} bytes, but the limit is {self._request_bytes_max}"
             raise RpcError(ErrorKind.MESSAGE_TOO_LARGE, Executed.NO, f"{text}: raise it on both sides, or use a stream")

@@ -8,6 +8,7 @@ from typing import Any
 
 from ._errors import CloseCode, ErrorKind, Executed, RpcError, Violation
 from ._mux import Stream
+from ._sharing import SHARED_BYTES_MIN, Message, SharedMessage
 
 # The kinds of streams.
 CONTROL = b"\x01"
@@ -99,6 +100,26 @@ def message_frames(message: bytes) -> bytes:
         return frame(MESSAGE, message)
     parts = [message[at : at + PART_BYTES] for at in range(0, len(message), PART_BYTES)]
     return b"".join([frame(FRAGMENT, part) for part in parts[:-1]] + [frame(MESSAGE, parts[-1])])
+
+
+def write_message(stream: Stream, message: Message) -> None:
+    """Writes the frames of a message. A large one is copied only as the stream sends it."""
+    if isinstance(message, bytes) and len(message) < SHARED_BYTES_MIN:
+        stream.write(frame(MESSAGE, message))
+        return
+    left = len(message)
+    room = 0  # In the current frame.
+    for part in message.parts if isinstance(message, SharedMessage) else [message]:
+        rest = memoryview(part)
+        while rest:
+            if not room:
+                room = min(left, PART_BYTES)
+                left -= room
+                stream.write(U32.pack((FRAGMENT if left else MESSAGE) | room << 8))
+            piece = rest[:room]
+            stream.write_shared(piece)
+            rest = rest[room:]
+            room -= len(piece)
 
 
 def unpack(layout: Struct, payload: bytes, at: int = 0) -> tuple[Any, ...]:

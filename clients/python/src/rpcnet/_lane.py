@@ -39,7 +39,7 @@ class Lane:
     def send(self, call: Call) -> Request:
         stream = self.stream
         id = self._free_ids.pop() if self._free_ids else len(self._requests)
-        stream.write(wire.frame(wire.REQUEST, call.head(id, call.start_deadline) + call.message))
+        stream.write(wire.frame(wire.REQUEST, call.head(id, call.start_deadline) + bytes(call.message)))
         request = Request(id, call, stream.mux.loop.create_future(), stream.sent + len(stream.outbox))
         self._requests[id] = request
         self._alarm.ring_by(call.start_deadline)

@@ -4,6 +4,7 @@ Due frames are derived from the state instead of queued, so a peer that does not
 """
 
 import asyncio
+from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
 from math import ceil
@@ -73,6 +74,9 @@ class Stream:
 
         # This end's direction.
         self.outbox = bytearray()
+        # The data after `outbox`, which is not copied yet. While there is any, `outbox` fills a frame.
+        self._backlog: deque[memoryview] | None = None
+        self._backlog_bytes = 0
         self.writable = Signal()
         self.sent = 0
         self.credit = credit
@@ -83,9 +87,33 @@ class Stream:
 
     def write(self, data: bytes, is_last: bool = False) -> None:
         if not self.is_ending:
-            self.outbox += data
+            if self._backlog_bytes:
+                self.write_shared(memoryview(data))
+            else:
+                self.outbox += data
             self.is_ending = is_last
             self.mux.schedule(self)
+
+    def write_shared(self, data: memoryview) -> None:
+        """Writes bytes that never change, and copies them only shortly before they are sent."""
+        if not self.is_ending:
+            self._backlog = self._backlog or deque()
+            self._backlog.append(data)
+            self._backlog_bytes += len(data)
+            self.refill()
+            self.mux.schedule(self)
+
+    def refill(self) -> None:
+        """Moves data from the backlog until `outbox` fills a frame."""
+        while self._backlog and (room := _FRAME_DATA_BYTES - len(self.outbox)) > 0:
+            data = self._backlog.popleft()
+            if len(data) > room:
+                self._backlog.appendleft(data[room:])
+            self.outbox += data[:room]
+            self._backlog_bytes -= min(len(data), room)
+
+    def unsent(self) -> int:
+        return len(self.outbox) + self._backlog_bytes
 
     def grant(self, limit: int) -> None:
         """Raises `granted`."""
@@ -96,7 +124,7 @@ class Stream:
 
     async def drain(self, bytes_max: int = QUEUED_BYTES) -> bool:
         """Waits until at most `bytes_max` bytes are unsent. Returns whether the stream can still deliver data."""
-        while len(self.outbox) > bytes_max:
+        while self.unsent() > bytes_max:
             self.writable.clear()
             await self.writable.wait()
         return not self.is_reset
@@ -115,6 +143,8 @@ class Stream:
             self.is_reset = True
             self.is_ending = True
             self.outbox = bytearray()
+            self._backlog = None
+            self._backlog_bytes = 0
             self.writable.set()
             self.mux.schedule(self)
 
@@ -519,13 +549,14 @@ class Mux:
         if stream.outbox and not allowance:
             self._held_back[stream] = None
         size = min(len(stream.outbox), _FRAME_DATA_BYTES, stream_credit, connection_credit, allowance)
-        is_last = stream.is_ending and not stream.is_end_sent and size == len(stream.outbox)
+        is_last = stream.is_ending and not stream.is_end_sent and size == stream.unsent()
         if is_last and stream.is_reset:
             frames.append(varints(qmux.RESET, stream.id, 0, stream.sent))
         elif size or is_last:
             kind = qmux.STREAM | qmux.HAS_OFFSET | qmux.HAS_LENGTH | (qmux.IS_LAST if is_last else 0)
             frames.append(varints(kind, stream.id, stream.sent, size) + stream.outbox[:size])
             del stream.outbox[:size]
+            stream.refill()
             stream.sent += size
             self._pacing.sent += size
             stream.writable.set()

@@ -167,7 +167,7 @@ class ResponseStream(AsyncIterator[T_co]):
         method = call.method
         if not self._count or method.resume is None:
             return
-        values = packed_entries(call.message)
+        values = packed_entries(bytes(call.message))
         position = self._cursor if method.cursor else unpack(values[method.resume].data) + self._count
         encode = method.fields.names[method.resume].codec
         call.message = method.encode(lambda value, _: values | {method.resume: encode(value, True)}, position)
