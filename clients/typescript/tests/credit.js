@@ -210,6 +210,16 @@ function callClient(peer, kind, { definition }, fields) {
   return stream;
 }
 
+export async function unknown_optional_fields_of_a_request_are_ignored() {
+  const [DEPTH, UNKNOWN] = [0x0e, 0x0f];
+  const peer = await MemoryPeer.start(Feature.duplex, { services: [[route(UNARY, () => 7)]] });
+  await peer.greet(Feature.duplex | Feature.credit);
+  const fields = [DEPTH, ...uint(1, 2), 3, UNKNOWN, ...uint(2, 2), 1, 2];
+  const stream = callClient(peer, Kind.call, UNARY, [1, ...uint(fields.length, 2), ...fields]);
+  equal([...(await stream.read(Frame.response)).bytes], [...uint(0, 4), Status.ok, 0]);
+  equal([...(await stream.read(Frame.message)).bytes], [7]);
+}
+
 export async function a_callback_does_not_wait_for_memory() {
   const failure = event();
   const callBack = () => (failure.resolve(fails(peer.client.call(UNARY, null), "overloaded", "no")), forever);

@@ -11,6 +11,7 @@ export const Kind = { control: 1, lane: 2, call: 3, streaming: 5 };
 export const Frame = {
   credit: 0x0b,
   allowance: 0x0c,
+  unused: 0x0d,
   hello: 0x81,
   request: 0x90,
   response: 0x91,
@@ -76,8 +77,8 @@ class End {
   }
 
   /** Writes a credit frame for another stream. */
-  grant({ stream }, limit) {
-    this.write(Frame.credit, [...uint(stream.id, 8), ...uint(limit, 8), 0]);
+  grant({ stream }, limit, flags = 0) {
+    this.write(Frame.credit, [...uint(stream.id, 8), ...uint(limit, 8), flags]);
   }
 
   /** Ends the call on this stream. */

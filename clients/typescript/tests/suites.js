@@ -20,6 +20,7 @@ import * as plain from "./plain.js";
 import * as qmux from "./qmux.js";
 import * as query from "./query.js";
 import { closeAll, equal, platform } from "./support.js";
+import * as unusedCredit from "./unused-credit.js";
 import * as values from "./values.js";
 
 export { serveConformance, stopServing } from "./conformance-server.js";
@@ -46,6 +47,7 @@ export async function runSuites(settings) {
     application,
     computed,
     credit,
+    unusedCredit,
     flow,
     faults,
     forms,

@@ -96,6 +96,10 @@ export class Mux {
     return this.#streams.get(id);
   }
 
+  get streams(): Iterable<Stream> {
+    return this.#streams.values();
+  }
+
   #isOwn(id: number): boolean {
     return id % 2 === this.#side;
   }

@@ -4,14 +4,26 @@
 import type { Reader } from "../bytes.js";
 import type { Mux } from "../qmux/mux.js";
 import type { Stream } from "../qmux/stream.js";
+import { backgroundTimer } from "../timers.js";
 import { FrameKind, putFrame } from "./frames.js";
 
 const enum Size {
   firstCredit = 16 * 1024,
   unannouncedMax = 8 * 1024, // A larger request follows a size frame.
   creditFrame = 17,
+  unusedFrame = 16,
+  keptMin = 16 * 1024,
+  returnedMin = 16 * 1024,
+}
+const enum Look {
+  interval = 500, // The milliseconds between two looks for unused credit.
+  keptIntervals = 2, // A stream keeps the credit for this many intervals at its latest rate.
 }
 const NO_LIMIT_CHANGE = 0;
+const SCARCE = 1 << 1;
+
+/** The credit of a stream, without the allowance. `limit` is the highest one minus the `returned` bytes. */
+type Account = { limit: number; returned: number; offsetAtLook?: number };
 
 /** The meanings of a credit frame that raises no limit. The values are its flags. */
 export const enum Report {
@@ -24,6 +36,8 @@ export class Credits {
   readonly #mux: Mux;
   readonly #control: Stream;
   readonly #reportEnds = new WeakMap<Stream, number>(); // The control stream's offset after a stream's latest report.
+  readonly #accounts = new WeakMap<Stream, Account>();
+  #isLookDue = false;
   #allowance = 0;
   #borrower?: Stream; // The stream that uses the allowance.
 
@@ -37,17 +51,56 @@ export class Credits {
     [FrameKind.credit]: (payload: Reader): void => {
       const stream = this.#mux.stream(payload.uint(8));
       const limit = payload.uint(8);
-      if (stream === this.#borrower && limit >= this.#allowance) this.#borrower = undefined;
-      stream?.raiseCredit(limit);
+      if (payload.left > 0 && payload.uint(1) & SCARCE) this.#scheduleLook();
+      const account = stream && this.#accounts.get(stream);
+      if (account) {
+        account.limit = Math.max(account.limit, limit - account.returned);
+        if (stream === this.#borrower && account.limit >= this.#allowance) this.#borrower = undefined;
+      }
+      stream?.raiseCredit(account?.limit ?? NO_LIMIT_CHANGE);
     },
     [FrameKind.allowance]: (payload: Reader): void => {
       this.#allowance = payload.uint(4);
     },
   };
 
-  /** Makes a new stream of requests wait for credit. */
-  limit(stream: Stream): void {
-    stream.credit = Size.firstCredit;
+  /** Makes a new stream wait for credit beyond its first limit. The default is that of requests. */
+  limit(stream: Stream, limit: number = Size.firstCredit): void {
+    stream.credit = limit;
+    this.#accounts.set(stream, { limit, returned: 0 });
+  }
+
+  #scheduleLook(): void {
+    if (this.#isLookDue) return;
+    this.#isLookDue = true;
+    backgroundTimer(() => this.#look(), Look.interval);
+  }
+
+  /** Returns the credit that idle streams do not need. */
+  #look(): void {
+    this.#isLookDue = false;
+    for (const stream of this.#mux.streams) {
+      const account = this.#accounts.get(stream);
+      // The only limit that a number cannot hold exactly is the one that means "unlimited".
+      if (!account || account.limit > Number.MAX_SAFE_INTEGER || stream.isEndSent || this.#mux.error) continue;
+      const { sent } = stream;
+      const previous = account.offsetAtLook;
+      account.offsetAtLook = sent;
+      if (previous !== undefined && stream.written === sent) {
+        const kept = Math.max(Size.keptMin, Look.keptIntervals * (sent - previous));
+        this.#giveUp(stream, account, account.limit - sent - kept);
+      }
+      if (account.limit - sent >= Size.keptMin + Size.returnedMin) this.#scheduleLook();
+    }
+  }
+
+  #giveUp(stream: Stream, account: Account, bytes: number): void {
+    // A peer that does not read must not make frames accumulate.
+    if (bytes < Size.returnedMin || this.#control.isFull) return;
+    account.returned += bytes;
+    account.limit -= bytes;
+    if (stream !== this.#borrower) stream.credit = account.limit;
+    putFrame(this.#control, FrameKind.unused, Size.unusedFrame).uint(stream.id, 8).uint(bytes, 8);
   }
 
   /** Prepares a stream of requests for a message of `size` bytes. Does nothing if the stream needs no credit. */

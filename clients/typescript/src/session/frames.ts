@@ -20,6 +20,7 @@ export const enum FrameKind {
   login = 0x08,
   credit = 0x0b,
   allowance = 0x0c,
+  unused = 0x0d,
   cancel = 0x12,
   request = 0x90,
   response = 0x91,

@@ -84,7 +84,7 @@ export class Server {
     const call = new Invocation((await nextFrame(stream, FrameKind.request)).payload, (...reply) =>
       replyOn(stream, 0, ...reply),
     );
-    if (this.#credits && call.creditField) stream.credit = new Reader(call.creditField).uint(4);
+    if (call.creditField) this.#credits?.limit(stream, new Reader(call.creditField).uint(4));
     // A reset or a stop cancels any call. The regular end of the peer's direction cancels only a unary one.
     stream.onEnd = () => (stream.error || stream.end || kind === StreamKind.call) && call.abort();
     if (stream.hasEnded || stream.error || stream.end) stream.onEnd();
