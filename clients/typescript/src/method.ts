@@ -1,9 +1,10 @@
 // The description of a method, and the encoding of its messages.
 
-import { type Lists, pack, unpack } from "./codec/msgpack.js";
+import { type Lists, pack, packShared, unpack } from "./codec/msgpack.js";
 import type { Mismatch } from "./codec/paths.js";
 import type { Codec } from "./codec/values.js";
 import { ApplicationError, type ErrorClass, type Executed, messageOf, RpcError } from "./errors.js";
+import type { Message } from "./message.js";
 
 /** The version of a service that a module was generated from. */
 export interface Schema {
@@ -50,10 +51,23 @@ export function encode<T>(codec: Codec<T>, value: T, executed: Executed): Uint8A
   try {
     return pack(value, codec);
   } catch (error) {
-    const { path, reason = "" }: Mismatch = Object(error);
-    const argument = path && executed === "no" ? { field: path.replace(/^\./, ""), reason } : undefined;
-    throw new RpcError("serialization", executed, `cannot encode a message: ${messageOf(error)}`, undefined, argument);
+    throw encodingError(error, executed);
   }
+}
+
+/** Encodes the arguments of a call, which may have to wait. */
+export function encodeArguments<T>(codec: Codec<T>, value: T): Message {
+  try {
+    return packShared(value, codec);
+  } catch (error) {
+    throw encodingError(error, "no");
+  }
+}
+
+function encodingError(error: unknown, executed: Executed): RpcError {
+  const { path, reason = "" }: Mismatch = Object(error);
+  const argument = path && executed === "no" ? { field: path.replace(/^\./, ""), reason } : undefined;
+  return new RpcError("serialization", executed, `cannot encode a message: ${messageOf(error)}`, undefined, argument);
 }
 
 export function decode<T>(codec: Codec<T>, message: Uint8Array, lists?: Lists): T {

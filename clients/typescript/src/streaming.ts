@@ -5,7 +5,8 @@ import { cancelled, RpcError, withExecuted } from "./errors.js";
 import { intercept } from "./interceptors.js";
 import { Backoff, jitter } from "./lifecycle/backoff.js";
 import { resumesAfter, RESUMPTION_PAUSE_MAX, RESUMPTION_PAUSE_MIN } from "./lifecycle/retries.js";
-import { decode, encode } from "./method.js";
+import type { Message } from "./message.js";
+import { decode, encode, encodeArguments } from "./method.js";
 import { repeat, type Steps } from "./repeat.js";
 import { Requests } from "./requests.js";
 import { type Attempt, Call } from "./session/call.js";
@@ -87,15 +88,16 @@ export class StreamingCall<T> implements ResponseStream<T> {
   async #start(args: unknown, requests: unknown): Promise<unknown> {
     const { definition } = this.#call.method;
     if (definition.requests) this.#requests = new Requests(definition.requests, requests);
-    const message = encode(definition.args, args, "no");
-    if (definition.resume) this.#args = decode(definition.args, message); // The caller may change its own object.
+    const whole = definition.resume && encode(definition.args, args, "no");
+    if (whole) this.#args = decode(definition.args, whole); // The caller may change its own object.
+    const message = whole ?? encodeArguments(definition.args, args);
     const value = await this.#open(args, message);
     if (!definition.streamsResponses) this.#end();
     return value;
   }
 
   /** Makes attempts until the stream of responses starts, or the call ends. */
-  #open(args: unknown, message: Uint8Array): Promise<unknown> {
+  #open(args: unknown, message: Message): Promise<unknown> {
     const call = this.#call;
     const steps: Steps<Reply, unknown> = {
       send: (attempt) => this.#send(attempt, message),
@@ -106,7 +108,7 @@ export class StreamingCall<T> implements ResponseStream<T> {
     return intercept(call, args, () => repeat(call, this.#connector, steps), steps.isRepeatable);
   }
 
-  async #send(attempt: Attempt, message: Uint8Array): Promise<Reply> {
+  async #send(attempt: Attempt, message: Message): Promise<Reply> {
     const { call, caller } = attempt;
     const { requests, streamsResponses } = call.method.definition;
     if (!requests && !streamsResponses) return { response: await caller.unaryOnStream(attempt, message) };
@@ -135,7 +137,7 @@ export class StreamingCall<T> implements ResponseStream<T> {
     while (!stream.isClosed && this.#exchange !== exchange) {
       call.limitWait();
       // With credit, the server reports that the handler still reads the requests that have arrived.
-      if (stream.outgoing.length === 0 && !(caller.credits && this.#requests)) return;
+      if (stream.unsent === 0 && !(caller.credits && this.#requests)) return;
       await stream.changed();
     }
   }

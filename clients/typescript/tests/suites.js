@@ -22,6 +22,7 @@ import * as query from "./query.js";
 import { closeAll, equal, platform } from "./support.js";
 import * as unusedCredit from "./unused-credit.js";
 import * as values from "./values.js";
+import * as waitingCalls from "./waiting-calls.js";
 
 export { serveConformance, stopServing } from "./conformance-server.js";
 
@@ -48,6 +49,7 @@ export async function runSuites(settings) {
     computed,
     credit,
     unusedCredit,
+    waitingCalls,
     flow,
     faults,
     forms,

@@ -2,6 +2,7 @@
 // JavaScript's values lose.
 
 import { ByteQueue, utf8 } from "../bytes.js";
+import { type Message, SHARED_BYTES_MIN, snapshot } from "../message.js";
 import { locate } from "./paths.js";
 import type { Codec } from "./values.js";
 
@@ -85,15 +86,20 @@ const enum Min {
 const LIST_START = [Type.row, Max.lists];
 const START_OVER = new Error(); // It never leaves `Unpacker`.
 
+/** Bytes that belong at an offset of the written ones. */
+type Gap = [offset: number, bytes: Uint8Array];
+
 /** Writes values with their shortest encoding. It reuses its buffer. */
 export class Packer {
   #bytes = new Uint8Array(Min.bufferBytes);
   #view = new DataView(this.#bytes.buffer);
   #length = 0;
+  #gaps?: Gap[];
 
-  /** Returns bytes that the next call overwrites. */
-  pack(value: unknown, codec: Codec<unknown>): Uint8Array {
+  /** Returns bytes that the next call overwrites. With `gaps`, it adds large arrays of bytes to them instead. */
+  pack(value: unknown, codec: Codec<unknown>, gaps?: Gap[]): Uint8Array {
     this.#length = 0;
+    this.#gaps = gaps;
     this.write(codec, value, 0);
     return this.#bytes.subarray(0, this.#length);
   }
@@ -224,7 +230,8 @@ export class Packer {
 
   #binary(bytes: Uint8Array): void {
     this.#unsigned(Type.binary8, bytes.length);
-    this.#append(bytes);
+    if (this.#gaps && bytes.length >= SHARED_BYTES_MIN) this.#gaps.push([this.#length, snapshot(bytes)]);
+    else this.#append(bytes);
   }
 
   /** Writes a number with `type8`, or with the types for 16 and 32 bits that follow it. */
@@ -508,11 +515,28 @@ function invalidList(): never {
   throw new Error("a row has no valid list of names");
 }
 
-export function pack<T = Wire>(value: T, codec = wire as Codec<T>): Uint8Array {
+export function pack<T = Wire>(value: T, codec = wire as Codec<T>, gaps?: Gap[]): Uint8Array {
   const packer = idlePackers.pop() ?? new Packer();
-  const message = messages.push(packer.pack(value, codec)).take();
+  const message = messages.push(packer.pack(value, codec, gaps)).take();
   idlePackers.push(packer);
   return message;
+}
+
+/** Like `pack`, but the message shares its large arrays of bytes with other messages. */
+export function packShared<T>(value: T, codec: Codec<T>): Message {
+  const gaps: Gap[] = [];
+  const outline = pack(value, codec, gaps);
+  if (gaps.length === 0) return outline;
+  const parts = [];
+  let { length } = outline;
+  let start = 0;
+  // An idle packer must not keep the bytes.
+  for (const [offset, bytes] of gaps.splice(0)) {
+    parts.push(outline.subarray(start, offset), bytes);
+    length += bytes.length;
+    start = offset;
+  }
+  return { length, parts: [...parts, outline.subarray(start)] };
 }
 
 export const unpack = <T = Wire>(bytes: Uint8Array, codec = wire as Codec<T>, lists = new Lists()): T =>

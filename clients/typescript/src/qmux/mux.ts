@@ -167,7 +167,7 @@ export class Mux {
 
   /** Writes the due frames of a stream, with up to `budget` bytes of data. Returns their number. */
   #takeTurn(stream: Stream, peer: TransportParameters, budget: number): number {
-    const { id, outgoing } = stream;
+    const { id } = stream;
     const streamsMax =
       kindOf(id) === StreamType.bidirectional
         ? peer[Parameter.bidirectionalStreams]
@@ -177,9 +177,9 @@ export class Mux {
     const limit = Math.min(stream.credit, Math.max(stream.limit, firstWindowOf(id, this.#isOwn(id), peer)));
     const credit = Math.min(limit - stream.sent, peer[Parameter.data] - this.#sent);
     const room = RECORD_BYTES_MAX - Size.heads - this.#out.length;
-    const size = Math.min(outgoing.length, credit, room, budget);
+    const size = Math.min(stream.unsent, credit, room, budget);
     this.#putSendingFrames(stream, size);
-    if (outgoing.length > 0 && size < credit) {
+    if (stream.unsent > 0 && size < credit) {
       // A stream that has had its turn queues behind the others.
       if (size > 0) this.#scheduled.add(stream);
       else this.#blocked.add(stream);
@@ -199,13 +199,14 @@ export class Mux {
   }
 
   #putSendingFrames(stream: Stream, size: number): void {
-    const isLast = stream.end !== undefined && !stream.isEndSent && size === stream.outgoing.length;
+    const isLast = stream.end !== undefined && !stream.isEndSent && size === stream.unsent;
     if (!isLast && size === 0) return;
     if (stream.end === End.reset) {
       this.#out.varints(FrameType.reset, stream.id, 0, stream.sent);
     } else {
       const type = FrameType.stream | StreamFlag.hasOffset | StreamFlag.hasLength | (isLast ? StreamFlag.isLast : 0);
-      this.#out.varints(type, stream.id, stream.sent, size).push(stream.outgoing.take(size));
+      this.#out.varints(type, stream.id, stream.sent, size);
+      stream.moveTo(this.#out, size);
     }
     stream.sent += size;
     this.#sent += size;

@@ -2,6 +2,7 @@
 
 import { ByteQueue } from "../bytes.js";
 import { RpcError } from "../errors.js";
+import { SHARED_BYTES_MIN } from "../message.js";
 import { ErrorCode, TransportViolation } from "./wire.js";
 
 export const STREAM_WINDOW = 1024 * 1024;
@@ -56,7 +57,9 @@ export class Stream {
   error?: RpcError; // Why no more data arrives, unless the peer has finished.
   isClosed = false;
   isStopSent = false;
-  readonly outgoing = new ByteQueue();
+  #parts: Uint8Array[] = []; // The unsent data before `#tail`, which is not copied.
+  #partBytes = 0;
+  readonly #tail = new ByteQueue();
   sent = 0; // The number of bytes that the socket has taken.
   limit = 0; // The offset up to which the peer has raised its window.
   credit = Infinity; // The offset up to which the call's receiver permits data, in addition to `limit`.
@@ -102,12 +105,41 @@ export class Stream {
   /** Returns the queue to which data is appended. The data is discarded if this direction has ended. */
   write(): ByteQueue {
     this.#schedule(this);
-    return this.end ? new ByteQueue() : this.outgoing;
+    return this.end ? new ByteQueue() : this.#tail;
+  }
+
+  /** Writes bytes that never change. Many of them are copied only when they are sent. */
+  append(bytes: Uint8Array): void {
+    const tail = this.write();
+    if (bytes.length < SHARED_BYTES_MIN) {
+      tail.push(bytes);
+    } else if (!this.end) {
+      this.#partBytes += tail.length + bytes.length;
+      this.#parts.push(tail.take(), bytes);
+    }
+  }
+
+  get unsent(): number {
+    return this.#partBytes + this.#tail.length;
+  }
+
+  /** Moves `size` unsent bytes to `out`. */
+  moveTo(out: ByteQueue, size: number): void {
+    while (size > 0 && this.#partBytes > 0) {
+      const first = this.#parts[0];
+      const moved = Math.min(first.length, size);
+      out.push(first.subarray(0, moved));
+      if (moved < first.length) this.#parts[0] = first.subarray(moved);
+      else this.#parts.shift();
+      this.#partBytes -= moved;
+      size -= moved;
+    }
+    out.push(this.#tail.take(size));
   }
 
   /** The offset at which the next write starts. */
   get written(): number {
-    return this.sent + this.outgoing.length;
+    return this.sent + this.unsent;
   }
 
   /** Permits data up to `limit`. A lower one changes nothing, but also counts as a change of the stream. */
@@ -118,7 +150,7 @@ export class Stream {
   }
 
   get isFull(): boolean {
-    return this.outgoing.length >= Max.queuedBytes;
+    return this.unsent >= Max.queuedBytes;
   }
 
   /** Waits until the stream has room for more data. Returns `false` if this direction has ended. */
@@ -136,7 +168,9 @@ export class Stream {
   /** Aborts this direction, and discards the unsent data. */
   reset(): void {
     if (!this.isEndSent) this.end = End.reset;
-    this.outgoing.take();
+    this.#parts = [];
+    this.#partBytes = 0;
+    this.#tail.take();
     this.#schedule(this);
     this.notify();
   }

@@ -3,6 +3,7 @@
 import { EMPTY, type Reader } from "../bytes.js";
 import { Lists } from "../codec/msgpack.js";
 import { RpcError, tooLarge, Violation, withExecuted } from "../errors.js";
+import { type Message, partsOf } from "../message.js";
 import type { Stream } from "../qmux/stream.js";
 import { StreamType } from "../qmux/wire.js";
 import type { Attempt, Head } from "./call.js";
@@ -81,7 +82,7 @@ export class Caller {
   };
 
   /** Makes one attempt of a small unary call. */
-  async unary(attempt: Attempt, message: Uint8Array): Promise<Response> {
+  async unary(attempt: Attempt, message: Message): Promise<Response> {
     const checking = this.#checkVersion(attempt);
     if (checking) await checking;
     const waiting = this.#unaryPermits.acquire(attempt);
@@ -108,7 +109,7 @@ export class Caller {
   }
 
   /** Makes one attempt of a unary call whose request is large, or waits for memory. */
-  async unaryOnStream(attempt: Attempt, message: Uint8Array): Promise<Response> {
+  async unaryOnStream(attempt: Attempt, message: Message): Promise<Response> {
     const waits = this.limitsRequests && attempt.call.waitsForMemory;
     const size: SizeField = { tag: waits ? FieldTag.waitingSize : FieldTag.size, bytes: message.length };
     let exchange: Exchange | undefined;
@@ -129,7 +130,7 @@ export class Caller {
   }
 
   /** Starts one attempt of a streaming call, or with `size` of a unary call. */
-  async open(attempt: Attempt, message: Uint8Array, size?: SizeField): Promise<Exchange> {
+  async open(attempt: Attempt, message: Message, size?: SizeField): Promise<Exchange> {
     const permits = size ? this.#unaryPermits : this.#streamPermits;
     const checking = this.#checkVersion(attempt);
     if (checking) await checking;
@@ -153,7 +154,7 @@ export class Caller {
     return exchange;
   }
 
-  #putArguments(exchange: Exchange, message: Uint8Array): void {
+  #putArguments(exchange: Exchange, message: Message): void {
     const { stream } = exchange;
     if (stream.end) return;
     this.credits?.announce(stream, message.length);
@@ -173,7 +174,7 @@ export class Caller {
   }
 
   /** Counts an attempt, and returns its head. Releases its permit if it cannot be sent. */
-  #admit(attempt: Attempt, message: Uint8Array, permits: Permits, size?: SizeField): Head {
+  #admit(attempt: Attempt, message: Message, permits: Permits, size?: SizeField): Head {
     this.active++;
     try {
       if (attempt.error) throw attempt.error;
@@ -241,7 +242,7 @@ function putRequest(
   { call, caller }: Attempt,
   id: number,
   { timeLeft, fields }: Head,
-  message: Uint8Array,
+  message: Message,
 ): void {
   const out = putFrame(stream, FrameKind.request, 16 + fields.length + message.length);
   out.uint(id, 4).uint(timeLeft, 4).push(call.method.idBytes);
@@ -250,5 +251,5 @@ function putRequest(
   const wantsRows = caller.peer.features & Feature.rows && call.method.definition.schema;
   out.uint(fields[0] | (wantsRows ? ROWS_FLAG : 0), 1);
   if (fields.length > 1) out.push(fields.subarray(1));
-  out.push(message);
+  for (const part of partsOf(message)) stream.append(part);
 }

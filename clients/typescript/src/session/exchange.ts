@@ -17,7 +17,7 @@ export async function readLast(exchange: Exchange, { payload }: Frame): Promise<
   const response = readResponse(payload);
   const limit = response.status > Status.application ? PART_BYTES_MAX : caller.connection.settings.maxMessageSize;
   response.message = await readMessage(stream, limit);
-  if (stream.outgoing.length === 0) stream.finish();
+  if (stream.unsent === 0) stream.finish();
   caller.observe(response);
   exchange.close();
   return response;

@@ -2,6 +2,7 @@
 
 import { ByteQueue, EMPTY, lossyUtf8, Reader, utf8 } from "../bytes.js";
 import { RpcError, tooLarge, Violation } from "../errors.js";
+import { type Message, partsOf } from "../message.js";
 import type { Stream } from "../qmux/stream.js";
 
 export const enum StreamKind {
@@ -173,11 +174,24 @@ export async function readMessage(stream: Stream, limit: number, frame?: Frame):
 /** Writes the head of a frame, and returns the queue for its payload. */
 export const putFrame = (stream: Stream, type: number, size: number) => stream.write().uint(type + size * 256, 4);
 
-export function putMessage(stream: Stream, message: Uint8Array): void {
-  for (; message.length > PART_BYTES_MAX; message = message.subarray(PART_BYTES_MAX)) {
-    putFrame(stream, FrameKind.fragment, PART_BYTES_MAX).push(message.subarray(0, PART_BYTES_MAX));
+export function putMessage(stream: Stream, message: Message): void {
+  let left = message.length;
+  const startFrame = () => {
+    const size = Math.min(left, PART_BYTES_MAX);
+    left -= size;
+    putFrame(stream, left > 0 ? FrameKind.fragment : FrameKind.message, size);
+    return size;
+  };
+  let room = startFrame();
+  for (let part of partsOf(message)) {
+    while (part.length > room) {
+      stream.append(part.subarray(0, room));
+      part = part.subarray(room);
+      room = startFrame();
+    }
+    stream.append(part);
+    room -= part.length;
   }
-  putFrame(stream, FrameKind.message, message.length).push(message);
 }
 
 export function putHello(stream: Stream, callsMax: number, maxMessageSize: number, features: number): void {

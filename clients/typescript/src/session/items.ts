@@ -28,7 +28,7 @@ export class ItemWriter {
 
   async #flush(isLarge: boolean): Promise<void> {
     const stream = this.#stream;
-    while (isLarge && stream.outgoing.length > 0 && !stream.end) await stream.changed();
+    while (isLarge && stream.unsent > 0 && !stream.end) await stream.changed();
     await stream.writable();
     await new Promise<void>((resolve) => this.#platform.nextTurn(resolve));
     this.#flushAt = performance.now() + Max.coalescingTime;

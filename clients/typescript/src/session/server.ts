@@ -147,7 +147,7 @@ export class Server {
     putFrame(stream, FrameKind.lane, 8).uint(lane.id, 8);
     reply(stream);
     this.#running.unary++;
-    while (stream.outgoing.length > 0) await stream.changed();
+    while (stream.unsent > 0) await stream.changed();
     this.#running.unary--;
     if (stream.end === End.reset) putResponse(lane, id, Failed.cancelled, NO_FIELDS, EMPTY); // The peer has stopped it.
   }
