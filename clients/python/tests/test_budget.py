@@ -11,7 +11,7 @@ from test_handlers import Director
 from test_nested_calls import DEPTH_FIELD
 
 import rpcnet
-from rpcnet import _budget, _machine
+from rpcnet import _budget, _intake, _machine
 from rpcnet import _frames as wire
 from rpcnet._errors import closed
 from rpcnet._host import Host
@@ -55,6 +55,22 @@ def is_idle(budget):
 
 async def size_of(data):
     return len(data)
+
+
+async def test_slow_upload_arrives_before_its_handler_reads(tmp_path, monkeypatch):
+    monkeypatch.setattr(_intake, "exp", lambda _: 0)  # Earlier data has arrived long ago.
+    stream, may_read = STREAMS[0], asyncio.Event()
+
+    async def store(number, requests):
+        await may_read.wait()
+        return sum([len(request) async for request in requests])
+
+    async with played(tmp_path, OBEYS, [(NUMBERED, store)], **SETTINGS) as (_, server):
+        server.write(stream, numbered_upload(stream, KIB))
+        await server.settle()
+        assert server.sent(stream) >= LARGE_BYTES
+        may_read.set()
+        assert await result_of(server, stream) == LARGE_BYTES
 
 
 @pytest.mark.parametrize("item_bytes", [KIB, 20 * KIB, 100 * KIB, LARGE_BYTES])

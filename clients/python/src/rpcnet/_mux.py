@@ -169,7 +169,11 @@ class Stream:
         if not is_due or not self.permitted:
             return is_due
         limit = self.next_limit()
-        return limit > self.limit and limit - self.limit >= min(limit - consumed, _WINDOW) // _WINDOW_STEPS
+        step = min(limit - consumed, _WINDOW) // _WINDOW_STEPS
+        if self.received >= self.limit:
+            # A slow sender is offered no more than this at a time.
+            step = min(step, FIRST_WINDOW)
+        return limit > self.limit and limit - self.limit >= step
 
     def next_limit(self) -> int:
         return min(self.consumed() + self.window, self.permitted() if self.permitted else UNLIMITED)
