@@ -4,6 +4,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::sys::Latch;
 
+/// The part of a call in a chain of directors.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Forwarding {
+    /// Whether the method's last response to the original caller was small.
+    pub(crate) expects_small_response: bool,
+    /// Whether this server knows that it forwards the call. Only then does it accept an [`Announcement`].
+    pub(crate) has_workers: bool,
+}
+
 /// A large response that a worker holds back.
 #[derive(Debug, Default)]
 pub(crate) struct Announcement {

@@ -22,8 +22,10 @@ use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 
 use super::{
-    ClientMemory, ConnectionData, Extensions, HttpRequest, Metadata, PeerIdentity, User, announcement::Announcement,
-    cause::Cause, debug_fields,
+    ClientMemory, ConnectionData, Extensions, HttpRequest, Metadata, PeerIdentity, User,
+    announcement::{Announcement, Forwarding},
+    cause::Cause,
+    debug_fields,
 };
 use crate::{
     RpcError,
@@ -99,8 +101,8 @@ struct Inner {
     awaits_worker: AtomicBool,
     /// The number of handlers that wait for this call.
     depth: AtomicU8,
-    /// Empty unless the call comes from a director that knows its caller's responses, or is forwarded.
-    expects_small_response: OnceLock<bool>,
+    /// Empty unless the call comes from a director that paces it, or is forwarded.
+    forwarding: OnceLock<Forwarding>,
     /// Empty unless the call is forwarded, and its worker holds a response back.
     announcement: OnceLock<Box<Announcement>>,
     /// Empty while the handler waits for its first poll.
@@ -193,7 +195,7 @@ impl Inner {
         }
         *self.cancelled.get_mut() = false;
         *self.awaits_worker.get_mut() = false;
-        self.expects_small_response.take();
+        self.forwarding.take();
         self.announcement.take();
         self.start.take();
         self.slot.take();
@@ -449,7 +451,7 @@ impl Context {
             expects_resumption: AtomicBool::new(false),
             cancel_waker: AtomicWaker::new(),
             depth: AtomicU8::new(0),
-            expects_small_response: OnceLock::new(),
+            forwarding: OnceLock::new(),
             announcement: OnceLock::new(),
             start: OnceLock::new(),
             slot: OnceLock::new(),
@@ -547,16 +549,17 @@ impl Context {
 
     /// Returns the context of the current forwarded call, if a large response must wait for memory here.
     pub(crate) fn pacing_responses() -> Option<Self> {
-        Self::client_memory()?.upgrade()?.paces_responses().then(Self::current)?
+        let call = Self::current().filter(|call| call.inner.forwarding.get().is_some_and(|way| way.has_workers))?;
+        call.inner.origin.memory.as_ref()?.upgrade()?.paces_responses().then_some(call)
     }
 
     /// Returns whether the original caller usually gets small responses, if its connection does not tell.
     pub(crate) fn expects_small_response(&self) -> Option<bool> {
-        self.inner.expects_small_response.get().copied()
+        self.inner.forwarding.get().map(|forwarding| forwarding.expects_small_response)
     }
 
-    pub(crate) fn expect_small_response(&self, is_expected: bool) {
-        self.inner.expects_small_response.get_or_init(|| is_expected);
+    pub(crate) fn set_forwarding(&self, forwarding: Forwarding) {
+        self.inner.forwarding.get_or_init(|| forwarding);
     }
 
     /// Returns the field with which the current call is forwarded, if its response is paced.

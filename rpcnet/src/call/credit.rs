@@ -9,7 +9,7 @@ pub(crate) struct SendCredit {
     granted: u64,
     /// The sum of the credit that was returned.
     returned: u64,
-    /// A limit that the stream has borrowed from its connection. It cannot be returned.
+    /// A limit that the stream has borrowed from its connection, until its own limit has reached it. Otherwise 0.
     allowance: u64,
     sent: u64,
     /// The value of `sent` at the last call of [`SendCredit::take_unused`].
@@ -24,7 +24,7 @@ impl SendCredit {
     }
 
     /// Returns the offset up to which the stream may be sent.
-    pub(crate) fn limit(&self) -> u64 {
+    fn limit(&self) -> u64 {
         self.allowance.max(self.granted - self.returned)
     }
 
@@ -35,10 +35,17 @@ impl SendCredit {
 
     pub(crate) fn on_grant(&mut self, limit: u64) {
         self.granted = self.granted.max(limit);
+        if self.granted >= self.allowance {
+            self.allowance = 0;
+        }
     }
 
-    pub(crate) fn on_allowance(&mut self, limit: u64) {
-        self.allowance = limit;
+    /// Raises the limit to the result of `borrow`, which gets the current one. A stream that has returned credit does
+    /// not borrow, so that it never sends the bytes that it has returned.
+    pub(crate) fn borrow_allowance(&mut self, borrow: impl FnOnce(u64) -> Option<u64>) {
+        if let Some(limit) = (self.returned == 0).then(|| borrow(self.limit())).flatten() {
+            self.allowance = limit;
+        }
     }
 
     pub(crate) fn on_sent(&mut self, bytes: usize) {
@@ -54,7 +61,9 @@ impl SendCredit {
         if self.granted == u64::MAX || left < 2 * SMALLEST {
             return None;
         }
-        let kept = recent.filter(|_| is_idle).map_or(left, |recent| (KEPT_REVIEWS * recent).max(SMALLEST));
+        let kept = recent
+            .filter(|_| is_idle && self.allowance == 0)
+            .map_or(left, |recent| (KEPT_REVIEWS * recent).max(SMALLEST));
         let unused = Some(left.saturating_sub(kept)).filter(|unused| *unused >= SMALLEST).unwrap_or(0);
         self.returned += unused;
         Some(unused)
@@ -90,9 +99,19 @@ mod tests {
     }
 
     #[test]
+    fn former_borrower_returns_its_window_and_does_not_borrow_again() {
+        let mut credit = SendCredit::new(FIRST);
+        credit.borrow_allowance(|_| Some(WINDOW));
+        credit.on_grant(WINDOW);
+        assert_eq!([(); 2].map(|()| credit.take_unused(true)), [Some(0), Some(WINDOW - FIRST)]);
+        credit.borrow_allowance(|_| Some(WINDOW));
+        assert_eq!(credit.available(), FIRST_CREDIT_BYTES);
+    }
+
+    #[test]
     fn neither_an_allowance_nor_a_lifted_limit_is_returned() {
         let mut borrower = SendCredit::new(FIRST);
-        borrower.on_allowance(WINDOW);
+        borrower.borrow_allowance(|_| Some(WINDOW));
         for mut credit in [borrower, SendCredit::UNLIMITED] {
             assert_eq!([(); 2].map(|()| credit.take_unused(true)), [None; 2]);
         }

@@ -42,6 +42,7 @@ mod timeline;
 mod user;
 pub(crate) mod visits;
 
+pub(crate) use announcement::Forwarding;
 pub(crate) use budget::{
     BATCH_BYTES, BUDGET_STEP_BYTES, Backlog, ByteBudget, Demand, Reader, ResponseBudget, Room, WindowMemory,
 };

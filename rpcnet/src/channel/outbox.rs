@@ -250,14 +250,12 @@ impl State {
 
     /// Returns the number of bytes that may be sent, once there are any.
     fn poll_credit(&mut self, cx: &task::Context<'_>) -> Poll<usize> {
+        if let Some(subscription) = self.subscription.as_ref().filter(|_| self.credit.available() == 0) {
+            self.credit.borrow_allowance(|limit| subscription.borrow_allowance(limit));
+        }
         if self.credit.available() == 0 {
-            let borrowed =
-                self.subscription.as_ref().and_then(|subscription| subscription.borrow_allowance(self.credit.limit()));
-            let Some(limit) = borrowed else {
-                self.waker = Some(cx.waker().clone());
-                return Poll::Pending;
-            };
-            self.credit.on_allowance(limit);
+            self.waker = Some(cx.waker().clone());
+            return Poll::Pending;
         }
         Poll::Ready(self.credit.available())
     }

@@ -242,7 +242,13 @@ impl ReplyFuture {
         let Some(share) = &self.share else { return Poll::Ready(()) };
         let call = Responding { share, size: &self.route.response_size, context: &self.context };
         let polled = match self.route.kind {
-            MethodKind::Unary if self.started_at.is_none() => self.memory.poll_start(call, cx),
+            MethodKind::Unary if self.started_at.is_none() => {
+                if self.route.workers.is_some() {
+                    // The first poll sends the request, and the worker's announcement must wake this task.
+                    self.context.poll_announcement(cx);
+                }
+                self.memory.poll_start(call, cx)
+            }
             // Only the response waits. Its call must still notice a lost worker.
             _ if self.route.workers.is_some() => {
                 self.memory.accept_announced(call, cx);

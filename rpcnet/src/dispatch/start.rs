@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     Context,
-    call::{ReusableContext, ticket::ticket_in},
+    call::{Forwarding, ReusableContext, ticket::ticket_in},
     codec::{Body, copy_if_small},
     config::InlineHandlers,
     limits::Share,
@@ -128,7 +128,8 @@ impl<'a> Starter<'a> {
     fn describe_caller(&self, route: &MethodRoute, pacing: Option<Pacing>) {
         let Some((context, share)) = self.context.last().zip(self.gate.share()) else { return };
         let of_connection = || share.gets_small_responses(&route.response_size);
-        context.expect_small_response(pacing.map_or_else(of_connection, |pacing| pacing.expects_small_response));
+        let expects_small_response = pacing.map_or_else(of_connection, |pacing| pacing.expects_small_response);
+        context.set_forwarding(Forwarding { expects_small_response, has_workers: route.workers.is_some() });
     }
 
     /// Returns the context of the last call, which has replied at its first poll.

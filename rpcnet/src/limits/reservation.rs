@@ -275,7 +275,12 @@ impl MemoryReservation {
         self.share.progress.record(bytes);
         let memory = &self.share.accounts.memory;
         if let Some(holding) = self.holding.filter(|_| memory.is_short()) {
-            memory.with(|ledger| ledger.record_progress(holding, bytes));
+            memory.with(|ledger| {
+                ledger.record_progress(holding, bytes);
+                if self.size.is_some() {
+                    ledger.record_delivery(holding, bytes);
+                }
+            });
         }
     }
 

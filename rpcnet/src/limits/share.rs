@@ -24,7 +24,12 @@ use super::{
     response_size::SmallResponses,
     unread::Unread,
 };
-use crate::{ErrorKind, Executed, PeerIdentity, RpcError, proto::CloseCode, sys::RECHECK_INTERVAL, target::Link};
+use crate::{
+    ErrorKind, Executed, PeerIdentity, RpcError,
+    proto::{CloseCode, LANE_MESSAGE_BYTES_MAX},
+    sys::RECHECK_INTERVAL,
+    target::Link,
+};
 
 /// The resources that a connection uses.
 pub(crate) struct Share {
@@ -127,7 +132,8 @@ impl Share {
 
     /// Returns whether a response of `bytes` may stay here until the director that has asked for this has memory for it.
     pub(crate) fn holds_back(&self, bytes: usize) -> bool {
-        bytes > crate::proto::LANE_MESSAGE_BYTES_MAX && self.can_wait()
+        // A stall timeout would disconnect the director for its slow caller.
+        bytes > LANE_MESSAGE_BYTES_MAX && self.can_wait() && self.limits().stall_timeout.is_none()
     }
 
     /// Returns whether the connection has more than one call in flight, whose responses could share a packet.

@@ -126,12 +126,12 @@ async fn waiting_calls_do_not_wake_the_io_thread() {
     use rpcnet::RpcError;
     use tokio::task::JoinSet;
 
-    // There is memory for three messages of this size.
     const LARGE: usize = 80_000;
-    let config = development().with_io_threads(1).with_max_message_size(100_000).with_max_memory_for_messages(300_000);
+    /// The requests that fit into the client's share, and into the turn.
+    const RUNNING: usize = 3;
+    let config = development().with_io_threads(1).with_max_message_size(100_000).with_memory_budget(300_000);
     let server = Server::builder(config.build().expect("valid"))
         .register("wait", |_| pending::<Result<&str, RpcError>>())
-        .register("fetch", |_| async { Ok(vec![7_u8; LARGE]) })
         .start()
         .await
         .expect("a free port");
@@ -144,20 +144,17 @@ async fn waiting_calls_do_not_wake_the_io_thread() {
         let sleeps = status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"));
         sleeps.and_then(|sleeps| sleeps.trim().parse::<u32>().ok()).expect("a number")
     };
-    // From now on, the server expects large responses.
-    client.call("fetch", "").await.expect("a response");
-    common::until("its memory is released", || server.monitor().load().memory_for_messages == 0).await;
-    // A client may use half of the memory, so the last call waits until the first one releases its memory.
     let mut calls = JoinSet::new();
-    for (method, request) in [("wait", LARGE), ("wait", 0), ("fetch", 0)] {
+    for count in 1..=RUNNING + 1 {
         let client = client.clone();
-        calls.spawn(async move { client.call(method, vec![7; request]).await });
-        let has_arrived = || server.monitor().total_request_bytes() == LARGE as u64;
-        common::until("the call arrives", || has_arrived() && server.calls_in_flight() == calls.len()).await;
+        calls.spawn(async move { client.call("wait", vec![7; LARGE]).await });
+        let has_arrived = || server.monitor().total_request_bytes() == (count.min(RUNNING) * LARGE) as u64;
+        common::until("the call arrives", || has_arrived() && server.calls_in_flight() == count).await;
     }
     let before = sleeps();
     tokio::time::sleep(Duration::from_millis(500)).await;
     let after = sleeps();
     assert!(after - before < 50, "the thread woke up {} times", after - before);
-    assert_eq!(server.calls_in_flight(), 3);
+    assert_eq!(server.calls_in_flight(), RUNNING + 1);
+    assert_eq!(server.monitor().total_request_bytes(), (RUNNING * LARGE) as u64, "the last call waits for memory");
 }

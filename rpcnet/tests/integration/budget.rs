@@ -7,8 +7,8 @@ use std::{
 
 use bytes::Bytes;
 use futures::future::{join_all, try_join_all};
-use rpcnet::{ErrorKind, Executed, prelude::*, stream};
-use tokio::sync::Semaphore;
+use rpcnet::{EncodedCall, ErrorKind, Executed, Reply, Service, ServiceDescriptor, prelude::*, stream};
+use tokio::{sync::Semaphore, time::sleep};
 
 use crate::common::{self, development, network};
 
@@ -20,6 +20,8 @@ trait Store {
     async fn recurse(&self, levels: u8, data: Bytes) -> Result<(), String>;
     async fn report(&self, rows: Streaming<Bytes>) -> impl Stream<Item = usize>;
     async fn hold(&self, data: Bytes);
+    #[rpc(no_cancel)]
+    async fn render(&self, input: Bytes) -> Bytes;
 }
 
 #[derive(Clone)]
@@ -46,16 +48,24 @@ impl Store for Node {
     async fn hold(&self, _data: Bytes) {
         let _ = self.released.acquire().await;
     }
+
+    async fn render(&self, _input: Bytes) -> Bytes {
+        sleep(Duration::from_secs(2)).await;
+        message()
+    }
 }
 
 async fn start() -> (Server, Node) {
     let node = Node { own_client: Arc::default(), released: Arc::new(Semaphore::new(0)) };
-    let config = development().with_max_message_size(256 << 10).with_memory_budget(BUDGET_BYTES);
-    let server = Server::builder(config.build().expect("valid")).service(StoreServer::new(node.clone()));
-    let server = server.start().await.expect("a free port");
+    let server = serve(StoreServer::new(node.clone())).await;
     let client = connect(&server).await;
     node.own_client.get_or_init(|| client);
     (server, node)
+}
+
+async fn serve(service: impl Service) -> Server {
+    let config = development().with_max_message_size(256 << 10).with_memory_budget(BUDGET_BYTES);
+    Server::builder(config.build().expect("valid")).service(service).start().await.expect("a free port")
 }
 
 async fn connect(server: &Server) -> StoreClient {
@@ -129,5 +139,46 @@ fn client_encodes_only_a_part_of_the_requests_that_a_full_server_cannot_take() {
         assert!(server.calls_in_flight() <= ENCODED_MAX, "{} requests are announced", server.calls_in_flight());
         node.released.close();
         calls.await.expect("no panic").expect("all calls get their turn");
+    });
+}
+
+/// Asks a director for `calls` large responses at once. The requests have `input_bytes`.
+async fn render_all(director: &Server, calls: usize, input_bytes: usize) {
+    let (client, input) = (connect(director).await, Bytes::from(vec![7; input_bytes]));
+    let images = try_join_all((0..calls).map(|_| client.render(input.clone()))).await.expect("no response is lost");
+    assert!(images.iter().all(|image| *image == message()));
+}
+
+#[test]
+fn responses_of_a_worker_wait_for_their_director() {
+    const CALLS: usize = 3 * BUDGET_BYTES / MESSAGE_BYTES;
+    network::run(async {
+        let (worker, _) = start().await;
+        let director = serve(StoreServer::forward(common::raw_client(&worker).await)).await;
+        // The second burst is expected to have large responses, and the third has streams of its own.
+        for input_bytes in [0, 0, 70_000] {
+            render_all(&director, CALLS, input_bytes).await;
+        }
+    });
+}
+
+/// Hides from its server that a service forwards its calls.
+#[derive(Clone)]
+struct Wrapped<S>(S);
+
+impl<S: Service> Service for Wrapped<S> {
+    const DESCRIPTOR: &'static ServiceDescriptor = S::DESCRIPTOR;
+
+    fn call(self, call: EncodedCall) -> impl Future<Output = Reply> + Send {
+        self.0.call(call)
+    }
+}
+
+#[test]
+fn wrapped_director_receives_large_responses_under_load() {
+    network::run(async {
+        let (worker, _) = start().await;
+        let director = serve(Wrapped(StoreServer::forward(common::raw_client(&worker).await))).await;
+        render_all(&director, BUDGET_BYTES / MESSAGE_BYTES, 0).await;
     });
 }

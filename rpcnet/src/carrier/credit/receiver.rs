@@ -120,9 +120,10 @@ impl Receiver {
 impl Window {
     /// Takes back `bytes` that the peer will not send.
     pub(super) fn on_unused(&mut self, bytes: u64) {
-        let bytes = bytes.min(self.limit.saturating_sub(self.read));
+        // The limit can fall below the data that was read, because that may have used an allowance.
+        let bytes = bytes.min(self.limit);
         self.limit -= bytes;
-        self.returned += bytes;
+        self.returned = self.returned.saturating_add(bytes);
         // The rest of the credit may have been used and read before this frame, so a grant can be due.
         let granted_at = self.granted_at;
         self.grant(self.promised(), Reader::Unknown);
@@ -148,7 +149,7 @@ impl Window {
     }
 
     fn report(&self, is_awaited: bool) {
-        let grant = Grant::new(self.stream, self.limit + self.returned);
+        let grant = Grant::new(self.stream, self.limit.saturating_add(self.returned));
         self.credits.send(Grant { is_awaited, is_scarce: self.memory.is_scarce(), ..grant });
     }
 

@@ -19,7 +19,7 @@ use crate::{
     sys::random::RepeatableMap,
     target::PeerKey,
 };
-use lines::Waiting;
+use lines::{Turn, Waiting};
 
 /// Accounts for all memory of a server. Each connection has a `C`, with which it can be closed.
 pub(crate) struct Ledger<C> {
@@ -32,8 +32,8 @@ pub(crate) struct Ledger<C> {
     holdings: Slab<Holding>,
     /// The lines that are not empty.
     lines: BTreeMap<Line, Waiting>,
-    /// The holding that has the turn of a line.
-    turns: BTreeMap<Line, HoldingId>,
+    /// The turns that are taken.
+    turns: BTreeMap<Line, Turn>,
     arrivals: u64,
     /// The number of checks for which the last refusal still counts as a shortage.
     refusal_checks: u32,
@@ -175,7 +175,7 @@ impl<C: Clone> Ledger<C> {
         let Holding { bytes, borrowed, .. } = self.holdings[other.0];
         self.count(id, line, self.holdings[id.0].bytes + bytes);
         self.borrow(id, borrowed);
-        self.turns.values_mut().filter(|holder| **holder == other).for_each(|holder| *holder = id);
+        self.turns.values_mut().filter(|turn| turn.holder == other).for_each(|turn| *turn = Turn { holder: id, bytes });
         self.remove(other);
     }
 
@@ -218,7 +218,9 @@ impl<C: Clone> Ledger<C> {
     fn count(&mut self, id: HoldingId, line: Line, bytes: usize) -> bool {
         let holding = &mut self.holdings[id.0];
         let (line_before, before) = (mem::replace(&mut holding.line, line), mem::replace(&mut holding.bytes, bytes));
-        let returned = holding.borrowed.saturating_sub(bytes);
+        // A message that no reader takes could keep the reserve for any time.
+        let is_set_aside = line.usage == Use::Ahead && line_before.usage != Use::Ahead;
+        let returned = if is_set_aside { holding.borrowed } else { holding.borrowed.saturating_sub(bytes) };
         holding.borrowed -= returned;
         let connection = holding.connection;
         for totals in self.totals(connection) {
@@ -230,7 +232,7 @@ impl<C: Clone> Ledger<C> {
             self.forgive(id);
         }
         if bytes == 0 || line.usage != line_before.usage {
-            self.turns.retain(|_, holder| *holder != id);
+            self.turns.retain(|_, turn| turn.holder != id);
         }
         bytes < before || line.kind() != line_before.kind() && before > 0
     }

@@ -3,18 +3,15 @@
 //!
 //! The client keeps its half of the stream open until it has the response, so a reset means that it cancelled the call.
 
-use std::{future::poll_fn, pin::pin, sync::Arc, task::Poll, time::Duration};
+use std::{future::poll_fn, pin::pin, sync::Arc, task::Poll};
 
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-use super::{
-    Session, first_message::FirstMessage, incoming, request, reserve_reply, sleep_until_some, streaming::ServedStream,
-};
+use super::{Session, first_message::FirstMessage, incoming, request, reserve_reply, streaming::ServedStream};
 use crate::{
-    Context, Executed, RpcError,
-    call::{call_cancelled, deadline_exceeded},
+    RpcError,
     carrier::{FrameReceiver, SendStream},
     codec::Body,
     dispatch::{AdmittedCall, Arrival, DECODING_PAUSE, ReplyFuture, Starter, count_late_refusal, no_memory},
@@ -87,12 +84,13 @@ pub(super) async fn serve(
     }
     let call = Starter::new(&session.gate, Instant::now()).queue_unary(admitted, message);
     open.start(call.context());
-    let context = head.fields.pacing.map(|_| call.context().clone());
     let CountedReply(reply, memory) = run(session, &mut frames, call, permit, Arc::clone(&stream)).await;
     drop(forwarded);
     delay_repetition(session, flow, &reply).await;
     let mut memory = memory.unwrap_or_else(|| MemoryReservation::new(&session.share, Until::Transferred));
-    respond(session, (frames, send), head.call_id, reply, &mut memory, context).await.map(|()| None)
+    respond(session, (frames, send), head.call_id, reply, &mut memory, head.fields.pacing.is_some())
+        .await
+        .map(|()| None)
 }
 
 /// Admits a call, and reserves the memory of its stream and its metadata.
@@ -128,7 +126,7 @@ async fn refuse(
     if let Ok(mut stream) = MemoryReservation::of_stream(&session.share) {
         let _unused = Charge::new(&session.share, Resource::UnusedStreams, 1);
         stream.set_until(Until::Transferred);
-        return respond(session, (frames, send), call_id, refusal, &mut stream, None).await;
+        return respond(session, (frames, send), call_id, refusal, &mut stream, false).await;
     }
     // This does not wait for an acknowledgement. The task and the receive buffer would otherwise take memory that is not
     // counted, for as long as the client wants.
@@ -167,31 +165,32 @@ async fn run(
     task.reply().await
 }
 
-/// Sends the response, ends the stream, and waits until the client has acknowledged everything. `paced` is the context
-/// of a call whose large response waits for credit.
+/// Sends the response, ends the stream, and waits until the client has acknowledged everything. The large response
+/// of a call that `is_paced` waits for credit.
 async fn respond(
     session: &Session,
     (mut frames, mut send): (FrameReceiver, SendStream),
     call_id: u32,
     reply: Reply,
     memory: &mut MemoryReservation,
-    paced: Option<Context>,
+    is_paced: bool,
 ) -> Result<(), RpcError> {
     let reply = reply.bounded(session.response_bytes_max());
-    let (head, pause) = session.head_of(&reply, call_id, send.id(), paced.is_some());
+    let (head, pause) = session.head_of(&reply, call_id, send.id(), is_paced);
     let mut encoded = BytesMut::new();
     head.put(&mut encoded, &[]);
     send.send(encoded.freeze()).await?;
-    if let Some((pause, context)) = pause.zip(paced) {
-        let limit = context.deadline_instant().map(|deadline| deadline + CANCELLATION_GRACE);
-        tokio::select! {
-            biased;
-            () = pause.wait(memory) => {}
-            _ = frames.failed() => return Err(call_cancelled()),
-            () = Box::pin(sleep_until_some(limit)) => return Err(deadline_exceeded(Executed::Yes)),
-        }
-    }
     let memory = Mutex::new(memory);
+    if let Some(pause) = pause {
+        let granted = async {
+            tokio::select! {
+                biased;
+                () = pause.wait() => Ok(()),
+                error = frames.failed() => Err(error),
+            }
+        };
+        unless_revoked(session, &memory, granted).await?;
+    }
     let last = send_until_last(session, &mut send, reply.message.into_bytes(), &memory).await?;
     unless_revoked(session, &memory, send.message(last)).await?;
     // The frame that stops the client's half then shares a write with the response.
@@ -218,7 +217,8 @@ pub(super) async fn send_until_last(
     Ok(last)
 }
 
-async fn unless_revoked<T>(
+/// Runs `sending`, unless the client stalls while others need the `memory`.
+pub(super) async fn unless_revoked<T>(
     session: &Session,
     memory: &Mutex<&mut MemoryReservation>,
     sending: impl Future<Output = Result<T, RpcError>>,
@@ -232,6 +232,3 @@ async fn unless_revoked<T>(
     })
     .await
 }
-
-/// The time after its deadline within which a director cancels a paced call. A reset would hide the cause from it.
-const CANCELLATION_GRACE: Duration = Duration::from_secs(1);

@@ -5,7 +5,6 @@ use std::sync::{Arc, Weak};
 use super::Session;
 use crate::{
     carrier::credit::Subscription,
-    limits::{MemoryReservation, Until},
     proto::{Flow, ResponseHead},
     service::Reply,
     sys::Latch,
@@ -40,10 +39,8 @@ impl Session {
 }
 
 impl Pause {
-    /// Waits for the grant. The director waits for its own caller meanwhile, so the response's `memory` does not stall.
-    pub(super) async fn wait(self, memory: &mut MemoryReservation) {
-        memory.set_until(Until::Processed);
+    /// Waits for the grant, or for the end of the connection.
+    pub(super) async fn wait(self) {
         self.granted.wait().await;
-        memory.set_until(Until::Transferred);
     }
 }

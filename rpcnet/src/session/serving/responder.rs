@@ -5,10 +5,16 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-use futures::future::BoxFuture;
+use futures::{FutureExt, future::BoxFuture};
 use parking_lot::Mutex;
 
-use super::{Session, own_stream::send_until_last, reserve_reply, response_queue::ResponseQueue, sleep_until_some};
+use super::{
+    Session,
+    own_stream::{send_until_last, unless_revoked},
+    reserve_reply,
+    response_queue::ResponseQueue,
+    sleep_until_some,
+};
 use crate::{
     Context, ErrorKind, RpcError,
     carrier::SendStream,
@@ -126,10 +132,11 @@ impl Responder {
         self.session.drain.used_response_stream.store(true, Ordering::Relaxed);
         let (head, pause) = self.session.head_of(&reply, self.call_id, stream.id(), self.is_paced);
         stream.send(response_stream_head(self.lane_id, &head)).await?;
+        let memory = Mutex::new(memory);
         if let Some(pause) = pause {
-            pause.wait(memory).await;
+            unless_revoked(&self.session, &memory, pause.wait().map(Ok)).await?;
         }
-        let last = send_until_last(&self.session, &mut stream, reply.message.into_bytes(), &Mutex::new(memory)).await?;
+        let last = send_until_last(&self.session, &mut stream, reply.message.into_bytes(), &memory).await?;
         // The client may reuse the id and start another call as soon as it has received the end of the response.
         self.queue.free(self.call_id);
         let memory = self.permit.take().map(CallCharge::into_memory);

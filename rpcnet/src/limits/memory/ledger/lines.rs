@@ -31,6 +31,13 @@ pub(super) struct Waiting {
     blocked_at: Level,
 }
 
+/// The message with which a line moves while the other sources are used up.
+pub(super) struct Turn {
+    pub(super) holder: HoldingId,
+    /// The part of the message that is not delivered yet.
+    pub(super) bytes: usize,
+}
+
 /// The server's usage of the budget and of the reserve.
 type Level = [usize; 2];
 
@@ -102,7 +109,7 @@ impl<C: Clone> Ledger<C> {
         match source {
             Source::Share => {}
             Source::Reserve => self.borrow(id, more),
-            Source::Turn => drop(self.turns.insert(claim.line, id)),
+            Source::Turn => drop(self.turns.insert(claim.line, Turn { holder: id, bytes: claim.bytes })),
         }
         frees_memory
     }
@@ -121,7 +128,19 @@ impl<C: Clone> Ledger<C> {
     }
 
     pub(super) fn turn_of(&self, id: HoldingId) -> Option<Line> {
-        self.turns.iter().find_map(|(line, holder)| (*holder == id).then_some(*line))
+        self.turns.iter().find_map(|(line, turn)| (turn.holder == id).then_some(*line))
+    }
+
+    /// Ends the turns of a lane when it has delivered as many bytes. A busy lane may never be empty.
+    pub(crate) fn record_delivery(&mut self, id: HoldingId, bytes: usize) {
+        let before = self.turns.len();
+        self.turns.retain(|_, turn| {
+            turn.bytes -= if turn.holder == id { bytes.min(turn.bytes) } else { 0 };
+            turn.holder != id || turn.bytes > 0
+        });
+        if self.turns.len() < before {
+            self.serve_lines(self.holdings[id.0].connection);
+        }
     }
 
     /// Returns whether all turns that a request could get may belong to the handlers that wait for it.

@@ -29,7 +29,7 @@ impl<C: Clone> Ledger<C> {
         self.refusal_checks = self.stall.checks.div_ceil(REFUSAL_PART);
     }
 
-    /// Revokes wrong guesses, and the largest stalled holdings if they take much. Returns the connections to close,
+    /// Revokes wrong guesses, and stalled holdings that keep a turn or take much. Returns the connections to close,
     /// because their revoked holdings remain.
     pub(in crate::limits::memory) fn check(&mut self) -> Vec<C> {
         self.refusal_checks = self.refusal_checks.saturating_sub(1);
@@ -45,6 +45,9 @@ impl<C: Clone> Ledger<C> {
                 _ if !is_needed => self.forgive(id),
                 Finding::Fine => {}
                 Finding::WrongGuess => self.revoke(id),
+                Finding::Stalled if self.turn_of(id).is_some_and(|line| self.lines.contains_key(&line)) => {
+                    self.revoke(id)
+                }
                 Finding::Stalled => stalled.push(id),
                 Finding::Kept => closed.extend(self.connections[self.holdings[id.0].connection].owner.take()),
             }

@@ -91,6 +91,46 @@ fn nested_calls_get_memory_until_their_callers_have_all_turns() {
     assert_eq!([call(TURNS_MAX as u8), call(u8::MAX), call(1)], [Answer::Refused, Answer::Refused, Answer::Waits]);
 }
 
+/// Returns a ledger that requests fill, and a connection whose second response waits for the turn of its first.
+fn responses_in_turn() -> (Ledger<u8>, ConnectionId, [HoldingId; 2]) {
+    let (mut ledger, connections) = ledger(100, 100);
+    for &connection in &connections {
+        ask(&mut ledger, connection, Use::Request, MESSAGE, Until::Processed);
+    }
+    let responses = [(); 2].map(|()| ask(&mut ledger, connections[0], Use::Response, MESSAGE, Until::Transferred));
+    assert_eq!(responses.map(|id| ledger.bytes(id)), [MESSAGE, 0]);
+    (ledger, connections[0], responses)
+}
+
+#[test]
+fn stalled_message_loses_the_turn_that_others_wait_for() {
+    let (mut ledger, _, responses) = responses_in_turn();
+    check(&mut ledger, STALL.checks + 1);
+    assert_eq!(revoked(&ledger, &responses), responses[..1]);
+}
+
+#[test]
+fn busy_lane_keeps_a_turn_only_until_it_has_delivered_as_much() {
+    let (mut ledger, connection, [first, second]) = responses_in_turn();
+    let lane = ledger.add(connection, Until::Transferred);
+    ledger.merge(lane, Line::new(Use::Response, Size::Small, 0), first);
+    let granted = [(); 2].map(|()| {
+        ledger.record_delivery(lane, MESSAGE / 2);
+        ledger.bytes(second)
+    });
+    assert_eq!(granted, [0, MESSAGE]);
+}
+
+#[test]
+fn message_that_is_set_aside_leaves_the_reserve() {
+    let (mut ledger, light) = full_ledger(Use::Response, 100);
+    let before = ledger.server.borrowed;
+    let id = ask(&mut ledger, light, Use::Response, MIB, Until::Transferred);
+    assert_eq!(ledger.server.borrowed, before + MIB);
+    ledger.set(id, claim(Use::Ahead, MIB, 0).line, MIB);
+    assert_eq!(ledger.server.borrowed, before);
+}
+
 #[test]
 fn deepest_calls_do_not_wait_for_each_other() {
     let (mut ledger, peer) = full_ledger(Use::Request, 100);
@@ -200,7 +240,7 @@ proptest! {
         for step in steps {
             apply(&mut ledger, &connections, &mut open, step);
             prop_assert_eq!(ledger.held(), open.iter().map(|id| ledger.bytes(*id)).sum::<usize>());
-            let turns: usize = ledger.turns.values().map(|id| ledger.bytes(*id)).sum();
+            let turns: usize = ledger.turns.values().map(|turn| ledger.bytes(turn.holder)).sum();
             prop_assert!(ledger.server.borrowed <= RESERVE);
             prop_assert!(ledger.held() <= BUDGET + MESSAGE + ledger.server.borrowed + turns);
             prop_assert_eq!(revoked(&ledger, &open), [], "the server's own delay is not the client's fault");

@@ -409,7 +409,14 @@ mod tests {
 
     fn call<'a>(lane: &'a Lane, message: &[u8]) -> PendingCall<'a> {
         let timers = CallTimers { deadline: Instant::now() + Duration::from_secs(60), wake_at: None };
-        let request = LaneRequest { method_id: 1, timers, time_left_ms: 60_000, fields: &Fields::default(), message };
+        let request = LaneRequest {
+            method_id: 1,
+            timers,
+            time_left_ms: 60_000,
+            fields: &Fields::default(),
+            message,
+            paced_by: None,
+        };
         let permit = lane.permits.try_acquire().expect("it is open");
         lane.submit(permit, &request, Waker::noop()).expect("it is open")
     }
