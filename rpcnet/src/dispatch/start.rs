@@ -172,8 +172,12 @@ impl Gate {
             InlineHandlers::Never => false,
             InlineHandlers::Always => true,
         };
-        // A call must have its slot, and the memory for a large response, before its handler starts.
-        let is_large = |share: &Arc<Share>| share.expected_response(&route.response_size) > LANE_MESSAGE_BYTES_MAX;
+        // A call must have its slot, and the memory for a large response, before its handler starts. While
+        // memory is short, that holds for each response that counts.
+        let is_large = |share: &Arc<Share>| match share.expected_response(&route.response_size) {
+            0 => false,
+            bytes => bytes > LANE_MESSAGE_BYTES_MAX || share.is_contended(),
+        };
         let has_to_wait = || route.pool.get().is_some() || self.share().is_some_and(is_large);
         // Tokio never starts a task whose cooperative budget is used up.
         is_wanted && !has_to_wait() && has_budget_remaining()

@@ -124,7 +124,10 @@ impl Standing<'_> {
 
     /// Returns whether the reserve has `more` bytes for a holding in `line`.
     pub(crate) fn reserve_has(&self, line: Line, more: usize) -> bool {
-        let free = self.free_reserve();
+        // Data that could not wait may have exceeded the budget. Only the lightest messages ignore that.
+        let is_light = more <= self.limits.reserve() / LIGHT_PART;
+        let excess = if is_light { 0 } else { self.server.in_budget().saturating_sub(self.limits.budget) };
+        let free = self.free_reserve().saturating_sub(excess);
         self.limits.lends_to(line.usage)
             && more <= free / MESSAGE_PART
             && self.connection[line.kind()] <= free.min(self.limits.connection_max) / HOLDER_PART
@@ -254,11 +257,10 @@ impl MemoryLimits {
     }
 
     fn reserve(&self) -> usize {
-        let eighths = match self.when_full {
-            WhenFull::Wait => RESERVE_EIGHTHS,
-            WhenFull::Refuse => 1,
-        };
-        self.budget / 8 * eighths
+        match self.when_full {
+            WhenFull::Wait => self.budget / RESERVE_PART,
+            WhenFull::Refuse => self.budget / RESERVE_PART / 2,
+        }
     }
 
     /// Returns whether a use may exceed the budget. Under a maximum, only responses may, because the requests of their
@@ -289,14 +291,18 @@ pub(crate) fn purpose_of(usage: Use) -> Purpose {
 /// The greatest depth with a line of its own.
 pub(super) const DEPTH_MAX: u8 = 15;
 
-/// The size of the reserve, in eighths of the budget. With the turns, a server stays within 1.5 budgets.
-const RESERVE_EIGHTHS: usize = 3;
+/// The reserve is the budget divided by this number, and half of that under a maximum. With the turns and the data that
+/// cannot wait, a server stays within 1.5 budgets.
+const RESERVE_PART: usize = 4;
 
 /// One address leaves the reserve divided by this number to the others.
 const OTHER_ADDRESSES_PART: usize = 4;
 
 /// One message may take the free reserve divided by this number.
 const MESSAGE_PART: usize = 2;
+
+/// A message of up to the reserve divided by this number is light. By default, that is at least 256 KiB.
+const LIGHT_PART: usize = 128;
 
 /// A connection may borrow while it holds at most the free reserve divided by this number, of the same kind.
 const HOLDER_PART: usize = 8;

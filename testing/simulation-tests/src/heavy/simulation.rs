@@ -17,7 +17,7 @@ use turmoil::{Builder, Result};
 use super::{
     Plan, callers,
     light::{self, Rounds},
-    plan::{Route, Scale},
+    plan::Route,
     service::{Readers, StoreClient, StoreServer},
 };
 use crate::{
@@ -28,6 +28,41 @@ use crate::{
 /// Runs a plan. Reports each failed or hung call, a server that has used too much memory, and a delayed light client.
 #[expect(clippy::print_stdout, reason = "`--nocapture` shows the figures of each plan")]
 pub fn run(plan: &Plan) -> Report {
+    let (world, failure) = simulate(plan, plan.scale.budget());
+    let errors = world.errors.take().into_iter().map(|(error, calls)| format!("{calls} calls of {error}"));
+    let mut violations = Vec::from_iter(failure.into_iter().chain(errors));
+    let budgets = world.peak.get().saturating_sub(plan.unscaled_bytes()) as f64 / plan.scale.budget() as f64;
+    if budgets > BUDGETS_MAX {
+        violations.push(format!("a server has used {budgets:.2} times its budget"));
+    }
+    let Rounds { alone, beside } = world.rounds.get();
+    let slowdown = beside.div_duration_f64(alone);
+    println!(
+        "seed {}, {:?}: {budgets:.2} budgets; the light client takes {slowdown:.2} times as long",
+        plan.seed, plan.route
+    );
+    if alone.is_zero() || slowdown > SLOWDOWN_MAX && !is_due_to_shared_connection(plan, beside) {
+        violations.push(format!("a round of the light client takes {alone:?} alone, and {beside:?} beside the others"));
+    }
+    if !violations.is_empty() {
+        violations.push(format!("{plan:?}"));
+    }
+    Report { violations, ends: Vec::new() }
+}
+
+/// Returns whether a slow `round` is the result of a director, whose callers all share its connection to the worker.
+/// The worker cannot tell their requests of one size apart. Otherwise, the round must be slow with plenty of memory too.
+#[expect(clippy::print_stdout, reason = "`--nocapture` shows the figures of each plan")]
+fn is_due_to_shared_connection(plan: &Plan, round: Duration) -> bool {
+    plan.route == Route::Director && {
+        let with_plenty = simulate(plan, PLENTY_BUDGETS * plan.scale.budget()).0.rounds.get().beside;
+        println!("seed {}: its round takes {round:?}, and {with_plenty:?} with plenty of memory", plan.seed);
+        round <= with_plenty.mul_f64(SLOWDOWN_MAX) || light::resembles_heavy_requests(plan)
+    }
+}
+
+/// Runs the hosts of a plan, whose servers have this `budget`. Returns their state, and the failure of a host.
+fn simulate(plan: &Plan, budget: usize) -> (Rc<World>, Option<String>) {
     let mut sim = Builder::new()
         .simulation_duration(2 * callers::PATIENCE)
         .tick_duration(LATENCY)
@@ -37,7 +72,7 @@ pub fn run(plan: &Plan) -> Report {
         .build_seeded(plan.seed);
     let identity = Identity::self_signed([SERVER]).expect("a valid name");
     let (errors, peak, rounds) = Default::default();
-    let world = Rc::new(World { plan: plan.clone(), identity, errors, peak, rounds });
+    let world = Rc::new(World { plan: plan.clone(), budget, identity, errors, peak, rounds });
     let shared = || Rc::clone(&world);
     if plan.route == Route::Reverse {
         sim.client(SERVER, shared().call_clients());
@@ -70,30 +105,13 @@ pub fn run(plan: &Plan) -> Report {
         _ => sim.host(LIGHT, move || Rc::clone(&light).call_server_lightly()),
     }
     let failure = sim.run().err().map(|error| format!("a host has failed: {error}"));
-    let errors = world.errors.take().into_iter().map(|(error, calls)| format!("{calls} calls of {error}"));
-    let mut violations = Vec::from_iter(failure.into_iter().chain(errors));
-    let budgets = world.peak.get().saturating_sub(plan.unscaled_bytes()) as f64 / plan.scale.budget() as f64;
-    if budgets > BUDGETS_MAX {
-        violations.push(format!("a server has used {budgets:.2} times its budget"));
-    }
-    let Rounds { alone, beside } = world.rounds.get();
-    let slowdown = beside.div_duration_f64(alone);
-    if alone.is_zero() || slowdown > SLOWDOWN_MAX {
-        violations.push(format!("a round of the light client takes {alone:?} alone, and {beside:?} beside the others"));
-    }
-    println!(
-        "seed {}, {:?}: {budgets:.2} budgets; the light client takes {slowdown:.2} times as long",
-        plan.seed, plan.route
-    );
-    if !violations.is_empty() {
-        violations.push(format!("{plan:?}"));
-    }
-    Report { violations, ends: Vec::new() }
+    (world, failure)
 }
 
 /// The state that all hosts share.
 struct World {
     plan: Plan,
+    budget: usize,
     identity: Identity,
     /// The number of calls with each error.
     errors: RefCell<BTreeMap<String, usize>>,
@@ -208,11 +226,10 @@ impl World {
     }
 
     fn scaled(&self, config: ServerConfigBuilder) -> ServerConfigBuilder {
-        let config = config.with_simulated_network();
-        match self.plan.scale {
-            Scale::Full => config,
-            scale => config.with_max_message_size(scale.message_bytes_max()).with_memory_budget(scale.budget()),
-        }
+        config
+            .with_simulated_network()
+            .with_max_message_size(self.plan.scale.message_bytes_max())
+            .with_memory_budget(self.budget)
     }
 
     fn client_config(&self) -> Result<ClientConfig> {
@@ -241,3 +258,6 @@ const BUDGETS_MAX: f64 = 1.5;
 
 /// The longest round of the light client, as a multiple of its round alone.
 const SLOWDOWN_MAX: f64 = 2.0;
+
+/// The multiple of the budget with which no call waits for memory.
+const PLENTY_BUDGETS: usize = 64;

@@ -14,7 +14,7 @@ const BUDGET: usize = 64 * MIB;
 const MESSAGE: usize = 4 * MIB;
 const STALL: StallRule = StallRule { checks: 8, bytes: 1000 };
 const USES: [Use; 3] = [Use::Request, Use::Item, Use::Response];
-const RESERVE: usize = BUDGET / 8 * 3;
+const RESERVE: usize = BUDGET / 4;
 
 /// Returns a ledger with `count` connections from `addresses` addresses. The owner of each is its index.
 fn ledger(count: u8, addresses: u8) -> (Ledger<u8>, Vec<ConnectionId>) {
