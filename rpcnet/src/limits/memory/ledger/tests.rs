@@ -123,11 +123,12 @@ fn busy_lane_keeps_a_turn_only_until_it_has_delivered_as_much() {
 
 #[test]
 fn message_that_is_set_aside_leaves_the_reserve() {
+    const LIGHT_BYTES: usize = 100_000;
     let (mut ledger, light) = full_ledger(Use::Response, 100);
     let before = ledger.server.borrowed;
-    let id = ask(&mut ledger, light, Use::Response, MIB, Until::Transferred);
-    assert_eq!(ledger.server.borrowed, before + MIB);
-    ledger.set(id, claim(Use::Ahead, MIB, 0).line, MIB);
+    let id = ask(&mut ledger, light, Use::Response, LIGHT_BYTES, Until::Transferred);
+    assert_eq!(ledger.server.borrowed, before + LIGHT_BYTES);
+    ledger.set(id, claim(Use::Ahead, LIGHT_BYTES, 0).line, LIGHT_BYTES);
     assert_eq!(ledger.server.borrowed, before);
 }
 
