@@ -81,7 +81,7 @@ impl MemoryReservation {
     }
 
     /// Waits until a caller in this process may pass a request of `bytes`. A caller that `is_nested` is a handler of
-    /// the same server, and never waits. Returns `None` if the request is too small to count.
+    /// this server, and never waits. Returns `None` if the request is too small to count.
     ///
     /// # Errors
     ///

@@ -3,8 +3,8 @@
 //! A [`Claim`] has three sources, which the ledger tries in this order:
 //!
 //! 1. The connection's [fair share](crate::limits::fair_share) of the budget. Heavy clients take turns in it.
-//! 2. The *reserve* beyond the budget, if the connection holds little of this kind. A message takes at most half of what
-//!    is left, so a smaller one still fits. Light clients therefore do not wait for heavy ones.
+//! 2. The *reserve* beyond the budget, if the connection holds little of this kind. A message takes at most half of the
+//!    free reserve, so a smaller one still fits. Light clients therefore do not wait for heavy ones.
 //! 3. The *turn* of its [`Line`]. One line may depend on another: a handler with a large request may wait for an upload,
 //!    for a call to another server that calls back, and for its response. So each line can always move by one message.
 
