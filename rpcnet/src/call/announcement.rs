@@ -2,13 +2,12 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::sys::Latch;
+use crate::{proto::Pacing, sys::Latch};
 
 /// The part of a call in a chain of directors.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Forwarding {
-    /// Whether the method's last response to the original caller was small.
-    pub(crate) expects_small_response: bool,
+    pub(crate) caller: Pacing,
     /// Whether this server knows that it forwards the call. Only then does it accept an [`Announcement`].
     pub(crate) has_workers: bool,
 }

@@ -553,18 +553,13 @@ impl Context {
         call.inner.origin.memory.as_ref()?.upgrade()?.paces_responses().then_some(call)
     }
 
-    /// Returns whether the original caller usually gets small responses, if its connection does not tell.
-    pub(crate) fn expects_small_response(&self) -> Option<bool> {
-        self.inner.forwarding.get().map(|forwarding| forwarding.expects_small_response)
-    }
-
     pub(crate) fn set_forwarding(&self, forwarding: Forwarding) {
         self.inner.forwarding.get_or_init(|| forwarding);
     }
 
-    /// Returns the field with which the current call is forwarded, if its response is paced.
-    pub(crate) fn pacing(&self) -> Pacing {
-        Pacing { expects_small_response: self.expects_small_response() == Some(true) }
+    /// Returns the knowledge of the original caller, if the call passes a director.
+    pub(crate) fn pacing(&self) -> Option<Pacing> {
+        self.inner.forwarding.get().map(|forwarding| forwarding.caller)
     }
 
     /// Waits until the server has memory for a worker's response of `bytes`.

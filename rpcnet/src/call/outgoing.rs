@@ -21,7 +21,7 @@ use crate::{
     ErrorKind, Executed, RpcError,
     codec::Scratch,
     interceptors::AttemptInterceptors,
-    proto::{Encoding, LANE_MESSAGE_BYTES_MAX},
+    proto::{Encoding, LANE_MESSAGE_BYTES_MAX, Pacing},
     reflection::internal::CalledSchema,
     sys::runtime::Instant,
 };
@@ -109,6 +109,8 @@ pub struct StreamingCall {
     pub(crate) forwarded_user: Option<Arc<str>>,
     /// The number of handlers that wait for this call.
     pub(crate) depth: u8,
+    /// The original caller, if a director forwards the call.
+    pub(crate) pacing: Option<Pacing>,
     /// The queue from which a director takes the requests. It is told when the worker reads them.
     pub(crate) forwarded_requests: Option<Arc<MessageQueue>>,
     /// Whether the handler sends one response instead of a stream. Until this response arrives, the client does not
@@ -331,6 +333,7 @@ impl StreamingCall {
             response_timeout,
             idempotent: method.is_some_and(Method::is_idempotent),
             depth: Context::depth_of_call(),
+            pacing: None,
             forwarded_requests: None,
             forwarded_user: None,
             has_single_response: false,

@@ -89,6 +89,9 @@ impl CallSettings {
         call.response_metadata.clone_from(&self.response_metadata);
         call.forwarded_user.clone_from(&self.forwarded_user);
         call.forwarded_requests.clone_from(&self.forwarded_requests);
+        if self.is_forwarding() {
+            call.pacing = Context::current().and_then(|forwarded| forwarded.pacing());
+        }
         if self.is_forwarding() && call.deadline.is_none() && properties.timeout.is_none() {
             call.leave_timeout_to_caller();
         }

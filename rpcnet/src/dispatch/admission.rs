@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::{Evidence, Gate, MethodRoute, call_login::CallLogin, router::is_optional_method};
 use crate::{
     Metadata, MethodKind, PeerIdentity,
-    limits::{Share, out_of_memory},
+    limits::{Claimant, Share, out_of_memory},
     proto::{CloseCode, Encoding, Fields, Pacing, Status},
     service::Reply,
 };
@@ -106,7 +106,7 @@ impl Gate {
             if !fields.metadata.is_empty() {
                 metadata = decode_metadata(share, fields).map_err(|status| self.refuse(Some(route), status))?;
             }
-            if !has_memory(share, arrival, &metadata, fields.depth) {
+            if !has_memory(share, arrival, &metadata, Claimant::of(fields)) {
                 if share.count_refusal() {
                     route.refused.fetch_add(1, Ordering::Relaxed);
                     route.errors.count(Status::Overloaded, None);
@@ -223,9 +223,9 @@ fn decode_metadata(share: &Share, fields: &Fields) -> Result<Metadata, Status> {
 }
 
 #[inline]
-fn has_memory(share: &Share, arrival: Arrival, metadata: &Metadata, depth: u8) -> bool {
+fn has_memory(share: &Share, arrival: Arrival, metadata: &Metadata, claimant: Claimant) -> bool {
     match arrival {
-        Arrival::Whole(bytes) => share.has_room_for_request(bytes + metadata.memory_bytes(), depth),
+        Arrival::Whole(bytes) => share.has_room_for_request(bytes + metadata.memory_bytes(), claimant),
         Arrival::Unary | Arrival::Streaming(_) => share.has_room_for_stream(arrival.is_streaming()),
     }
 }

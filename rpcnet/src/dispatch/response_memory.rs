@@ -13,7 +13,7 @@ use std::{
 
 use crate::{
     Context,
-    limits::{MemoryReservation, Rank, ResponseSize, Share, Until, likely_bytes, memory_for_at_most},
+    limits::{Claimant, MemoryReservation, Rank, ResponseSize, Share, Until, likely_bytes, memory_for_at_most},
 };
 
 /// The memory for the response of one call.
@@ -96,13 +96,15 @@ impl ResponseMemory {
     }
 
     fn poll_reserve(&mut self, call: Responding<'_>, bytes: usize, reason: Reason, cx: &task::Context<'_>) -> Poll<()> {
-        let new = || MemoryReservation::of_call(call.share, Until::Responded, call.context.depth());
+        let pacing = call.context.pacing();
+        let new =
+            || MemoryReservation::of_call(call.share, Until::Responded, Claimant::new(call.context.depth(), pacing));
         let reserved = self.0.get_or_insert_with(|| Box::new(Reserved { memory: new(), reason }));
         reserved.reason = reason;
         // With less than the responses will take, a burst of them would exceed the limit, and be discarded.
         let bytes = memory_for_at_most(bytes).max(1);
-        let is_small =
-            || call.context.expects_small_response().unwrap_or_else(|| call.share.gets_small_responses(call.size));
+        let of_connection = || call.share.gets_small_responses(call.size);
+        let is_small = || pacing.map_or_else(of_connection, |pacing| pacing.expects_small_response);
         let likely = || likely_bytes(bytes, is_small());
         let (likely, rank) = match reason {
             Reason::Start => (likely(), Rank::NORMAL),

@@ -124,12 +124,14 @@ impl<'a> Starter<'a> {
         }
     }
 
-    /// Records the responses that a call's original caller gets, because a director's connection mixes many callers.
+    /// Describes a call's original caller, because a director's connection mixes many callers.
     fn describe_caller(&self, route: &MethodRoute, pacing: Option<Pacing>) {
         let Some((context, share)) = self.context.last().zip(self.gate.share()) else { return };
-        let of_connection = || share.gets_small_responses(&route.response_size);
-        let expects_small_response = pacing.map_or_else(of_connection, |pacing| pacing.expects_small_response);
-        context.set_forwarding(Forwarding { expects_small_response, has_workers: route.workers.is_some() });
+        let caller = pacing.unwrap_or_else(|| Pacing {
+            expects_small_response: share.gets_small_responses(&route.response_size),
+            is_alone: !share.has_several_calls(),
+        });
+        context.set_forwarding(Forwarding { caller, has_workers: route.workers.is_some() });
     }
 
     /// Returns the context of the last call, which has replied at its first poll.

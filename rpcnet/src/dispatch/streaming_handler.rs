@@ -9,7 +9,7 @@ use crate::{
     Context,
     call::{CallStreams, CountedMessages, MessageQueue, Recipient, StreamingHandler},
     codec::Body,
-    limits::StreamBudget,
+    limits::{Claimant, StreamBudget},
     service::{EncodedCall, Reply, response_frames},
 };
 
@@ -25,8 +25,8 @@ impl Gate {
         register: impl FnOnce(&Context),
     ) -> StreamingHandler {
         let item_size = &admitted.route.response_size;
-        let budget =
-            self.share().map(|share| Box::new(StreamBudget::new(share, Arc::clone(item_size), admitted.depth)) as _);
+        let claimant = Claimant::new(admitted.depth, admitted.pacing);
+        let budget = self.share().map(|share| Box::new(StreamBudget::new(share, Arc::clone(item_size), claimant)) as _);
         let requests = Arc::new(MessageQueue::new(QUEUE_BYTES_MAX));
         let responses = Arc::new(MessageQueue::of_responses(QUEUE_BYTES_MAX, recipient, budget));
         let streams = CallStreams {

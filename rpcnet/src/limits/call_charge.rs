@@ -2,7 +2,7 @@
 
 use std::{mem, sync::Arc};
 
-use super::{MemoryReservation, Resource, SMALL_MESSAGE_BYTES, Share, Until};
+use super::{Claimant, MemoryReservation, Resource, SMALL_MESSAGE_BYTES, Share, Until};
 
 /// Counts a call that did not complete at its first poll, until the permit is dropped.
 pub(crate) struct CallCharge {
@@ -12,18 +12,17 @@ pub(crate) struct CallCharge {
 }
 
 impl CallCharge {
-    /// Counts a call that `depth` handlers wait for.
-    pub(crate) fn new(share: &Arc<Share>, is_streaming: bool, depth: u8) -> Self {
+    pub(crate) fn new(share: &Arc<Share>, is_streaming: bool, claimant: Claimant) -> Self {
         if is_streaming {
             share.change(Resource::StreamingCalls, 0, 1);
         }
         share.change(Resource::Calls, 0, 1);
-        Self { memory: MemoryReservation::of_call(share, Until::Processed, depth), is_streaming }
+        Self { memory: MemoryReservation::of_call(share, Until::Processed, claimant), is_streaming }
     }
 
     /// Counts a unary call, and its request of `request_bytes` until the handler has ended.
-    pub(crate) fn with_request(share: &Arc<Share>, request_bytes: usize, depth: u8) -> Self {
-        let mut permit = Self::new(share, false, depth);
+    pub(crate) fn with_request(share: &Arc<Share>, request_bytes: usize, claimant: Claimant) -> Self {
+        let mut permit = Self::new(share, false, claimant);
         if request_bytes > SMALL_MESSAGE_BYTES {
             permit.memory.count_request(request_bytes);
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{
-    Charge, Exemption, MemoryReservation, Resource, SMALL_MESSAGE_BYTES, Share, Until, Use,
+    Charge, Claimant, Exemption, MemoryReservation, Resource, SMALL_MESSAGE_BYTES, Share, Until, Use,
     fair_share::Purpose,
     memory::{Cover, WhenFull},
     out_of_memory,
@@ -24,7 +24,10 @@ impl ClientMemory for Share {
     }
 
     fn reserve_window(self: Arc<Self>) -> Box<dyn WindowMemory> {
-        Box::new(ResponseWindow { window: Window::new(&self), credit: Charge::new(&self, Resource::ResponseCredit, 0) })
+        Box::new(ResponseWindow {
+            window: Window::new(&self, Claimant::default()),
+            credit: Charge::new(&self, Resource::ResponseCredit, 0),
+        })
     }
 
     fn exempt(self: Arc<Self>, bytes: usize) -> Box<dyn Send + Sync> {
@@ -89,18 +92,18 @@ impl ByteBudget for ArrivingResponse {
 pub(super) struct Window(MemoryReservation);
 
 impl Window {
-    pub(super) fn new(share: &Arc<Share>) -> Self {
-        Self(MemoryReservation::new(share, Until::Processed))
+    pub(super) fn new(share: &Arc<Share>, claimant: Claimant) -> Self {
+        Self(MemoryReservation::of_call(share, Until::Processed, claimant))
     }
 }
 
 impl WindowMemory for Window {
     fn resize(&mut self, promised: usize, wanted: usize, reader: Reader) -> usize {
-        let own = self.0.bytes();
+        let (own, claimant) = (self.0.bytes(), self.0.claimant);
         let (mut window, mut is_borrowed) = (0, false);
         self.0.resize_to(Use::Ahead, |standing| {
             let of_share = standing.room_ahead(own);
-            let of_reserve = if reader == Reader::KeepsUp { standing.reserve_for_window(own) } else { 0 };
+            let of_reserve = if reader == Reader::KeepsUp { standing.reserve_for_window(own, claimant) } else { 0 };
             window = wanted.min(of_share.max(of_reserve));
             is_borrowed = window > of_share;
             Some(window.max(promised))

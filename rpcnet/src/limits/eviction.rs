@@ -6,7 +6,6 @@
 //! nothing for the next one.
 
 use std::{
-    collections::HashMap,
     sync::{Arc, Weak},
     time::Duration,
 };
@@ -14,7 +13,10 @@ use std::{
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::fair_share::LimitUsage;
+use super::{
+    fair_share::LimitUsage,
+    victims::{Amounts, Victims},
+};
 use crate::{
     PeerIdentity,
     target::{Link, PeerKey},
@@ -67,7 +69,7 @@ struct Search {
     at: Instant,
     largest: Weak<dyn Client>,
     /// The amount of the resource that each site uses.
-    sites: HashMap<PeerKey, usize>,
+    sites: Amounts,
     /// The amount that disconnected clients will release when their handlers have ended.
     closing: usize,
 }
@@ -136,8 +138,7 @@ impl Clients {
 }
 
 impl State {
-    /// Finds the site that uses the most of `resource`, and the peer with the highest usage in this site. Returns the
-    /// largest connection of this peer, and the search that found it.
+    /// Returns the first of the [`Victims`] for `resource`, and the search that found it.
     fn largest(&mut self, resource: Scarce) -> Option<(Arc<dyn Client>, &Search)> {
         let search = &mut self.searches[resource as usize];
         // A search over ten thousand connections takes half a millisecond, and a client can trigger one with a few
@@ -149,23 +150,18 @@ impl State {
         }
         self.all.retain(|client| client.strong_count() > 0);
         let mut open = Vec::new();
-        let mut sites = HashMap::new();
         let mut closing = 0;
         for client in self.all.iter().filter_map(Weak::upgrade) {
             let usage = client.charged(resource);
             match client.evicted_at() {
                 Some(at) if at.elapsed() < CLOSING_TIMEOUT => closing += usage.connection,
                 Some(_) => {}
-                None => {
-                    let site = client.link().peer_key().site();
-                    *sites.entry(site).or_default() += usage.connection;
-                    open.push((client, site, usage));
-                }
+                None => open.push((client.link().peer_key(), usage.connection, client)),
             }
         }
-        let (largest, ..) =
-            open.into_iter().max_by_key(|(_, site, usage)| (sites[site], usage.peer, usage.connection))?;
-        let found = Search { at: Instant::now(), largest: Arc::downgrade(&largest), sites, closing };
+        let mut victims = Victims::from_iter(open);
+        let largest = victims.next()?;
+        let found = Search { at: Instant::now(), largest: Arc::downgrade(&largest), sites: victims.sites, closing };
         Some((largest, search.insert(found)))
     }
 }

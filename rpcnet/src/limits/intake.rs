@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use super::{
-    Exemption, MemoryReservation, Rank, SMALL_MESSAGE_BYTES, STREAM_BYTES, Share, Until, Use, Window,
+    Claimant, Exemption, MemoryReservation, Rank, SMALL_MESSAGE_BYTES, STREAM_BYTES, Share, Until, Use, Window,
     memory::{Cover, WhenFull},
 };
 use crate::{RpcError, call::WindowMemory, proto::FIRST_CREDIT_BYTES};
@@ -95,7 +95,7 @@ impl MemoryReservation {
         if bytes <= SMALL_MESSAGE_BYTES {
             return Ok(None);
         }
-        let mut memory = Self::of_call(share, Until::Processed, depth);
+        let mut memory = Self::of_call(share, Until::Processed, Claimant::new(depth, None));
         match is_nested {
             true => memory.count_request(bytes),
             false => memory.acquire(Use::Request, bytes, Rank::NORMAL).await?,
@@ -200,9 +200,14 @@ impl Share {
     /// handler reads them. `in_carrier` returns a window whose data stays in the carrier, and counts when it has arrived.
     pub(crate) fn request_window(
         self: &Arc<Self>,
+        claimant: Claimant,
         in_carrier: impl FnOnce() -> Box<dyn WindowMemory>,
     ) -> (Box<dyn WindowMemory>, usize) {
-        if self.can_wait() { (Box::new(Window::new(self)), usize::MAX) } else { (in_carrier(), FIRST_CREDIT_BYTES) }
+        if self.can_wait() {
+            (Box::new(Window::new(self, claimant)), usize::MAX)
+        } else {
+            (in_carrier(), FIRST_CREDIT_BYTES)
+        }
     }
 
     /// Returns whether a stream's `window` is so small for lack of memory that it should not have an uncounted queue of

@@ -28,6 +28,7 @@ mod stream_budget;
 #[cfg(feature = "tcp")]
 mod turns;
 mod unread;
+mod victims;
 
 pub(crate) use account::{Accounts, CountedConnection, Resource, STARTS_PER_THREAD, UnacceptedStreams};
 pub use activity::Wait;
@@ -37,7 +38,7 @@ use client_memory::Window;
 pub(crate) use eviction::{Client, Scarce};
 pub(crate) use exemption::Exemption;
 pub(crate) use intake::ArrivingMessage;
-pub(crate) use memory::{Rank, Traffic, Until, Use};
+pub(crate) use memory::{Claimant, Rank, Traffic, Until, Use};
 pub(crate) use packet_budget::{PacketBudget, PacketMemory};
 pub(crate) use progress::STALL_CHECKS;
 pub use rate_limit::RateLimiter;

@@ -9,7 +9,9 @@ use std::{
 use super::{
     Share,
     fair_share::Purpose,
-    memory::{Answer, Claim, HoldingId, Ledger, Line, Rank, Size, Standing, Until, Use, WhenFull, purpose_of},
+    memory::{
+        Answer, Claim, Claimant, HoldingId, Ledger, Line, Rank, Size, Standing, Until, Use, WhenFull, purpose_of,
+    },
 };
 use crate::{ErrorKind, Executed, RpcError};
 
@@ -22,8 +24,7 @@ pub(crate) struct MemoryReservation {
     bytes: usize,
     usage: Use,
     until: Until,
-    /// The number of handlers that wait for the call.
-    depth: u8,
+    pub(super) claimant: Claimant,
     /// `None` unless the reservation is for many messages, whose size then does not follow from their sum.
     size: Option<Size>,
     /// The task that is woken if the reservation is granted or revoked.
@@ -33,13 +34,13 @@ pub(crate) struct MemoryReservation {
 impl MemoryReservation {
     /// Creates an empty reservation.
     pub(crate) fn new(share: &Arc<Share>, until: Until) -> Self {
-        Self::of_call(share, until, 0)
+        Self::of_call(share, until, Claimant::default())
     }
 
-    /// Creates an empty reservation for a call that `depth` handlers wait for.
-    pub(crate) fn of_call(share: &Arc<Share>, until: Until, depth: u8) -> Self {
+    /// Creates an empty reservation for a call.
+    pub(crate) fn of_call(share: &Arc<Share>, until: Until, claimant: Claimant) -> Self {
         let share = Arc::clone(share);
-        Self { share, holding: None, bytes: 0, usage: Use::Ahead, until, depth, size: None, waker: None }
+        Self { share, holding: None, bytes: 0, usage: Use::Ahead, until, claimant, size: None, waker: None }
     }
 
     /// Creates an empty reservation for the responses that a lane sends.
@@ -58,7 +59,7 @@ impl MemoryReservation {
 
     /// Returns an empty reservation for the same call.
     pub(crate) fn sibling(&self, until: Until) -> Self {
-        Self::of_call(&self.share, until, self.depth)
+        Self::of_call(&self.share, until, self.claimant)
     }
 
     pub(super) fn usage(&self) -> Use {
@@ -97,7 +98,7 @@ impl MemoryReservation {
     }
 
     fn try_claim(&mut self, usage: Use, bytes: usize) -> bool {
-        let claim = Claim::new(self.line(usage, bytes), bytes);
+        let claim = self.claim(usage, bytes);
         let is_granted = self.with_holding(|ledger, holding| ledger.try_claim(holding, &claim));
         if is_granted {
             self.set_bytes(usage, bytes);
@@ -147,7 +148,7 @@ impl MemoryReservation {
 
     /// Resizes the reservation to the size that `choose` returns, if any.
     pub(super) fn resize_to(&mut self, usage: Use, choose: impl FnOnce(Standing<'_>) -> Option<usize>) -> bool {
-        let (connection, size, depth) = (self.share.in_ledger, self.size, self.depth);
+        let (connection, size, depth) = (self.share.in_ledger, self.size, self.claimant.depth);
         let chosen = self.with_holding(|ledger, holding| {
             let bytes = choose(ledger.standing(connection))?;
             ledger.set(holding, Line::new(usage, size.unwrap_or(Size::of(bytes)), depth), bytes);
@@ -172,8 +173,8 @@ impl MemoryReservation {
         if self.share.has_room_to_send() {
             return true;
         }
-        let line = self.line(Use::Response, bytes);
-        let is_light = self.share.is_contended() && self.share.standing(|standing| standing.reserve_has(line, bytes));
+        let claim = self.claim(Use::Response, bytes);
+        let is_light = self.share.is_contended() && self.share.standing(|standing| standing.reserve_has(&claim, bytes));
         if is_light {
             self.borrow();
         }
@@ -216,7 +217,7 @@ impl MemoryReservation {
         rank: Rank,
         cx: &task::Context<'_>,
     ) -> Poll<()> {
-        let claim = Claim { line: self.line(Use::Response, likely), bytes, likely_bytes: likely, rank };
+        let claim = Claim { bytes, rank, ..self.claim(Use::Response, likely) };
         // Only requests are refused.
         self.poll_claim(&claim, cx).map(drop)
     }
@@ -227,7 +228,7 @@ impl MemoryReservation {
     ///
     /// Returns `Overloaded` if the wait might never end.
     pub(super) async fn acquire(&mut self, usage: Use, bytes: usize, rank: Rank) -> Result<(), RpcError> {
-        let claim = Claim { rank, ..Claim::new(self.line(usage, bytes), bytes) };
+        let claim = Claim { rank, ..self.claim(usage, bytes) };
         poll_fn(|cx| self.poll_claim(&claim, cx)).await
     }
 
@@ -251,8 +252,12 @@ impl MemoryReservation {
         Poll::Ready(Ok(()))
     }
 
-    pub(super) fn line(&self, usage: Use, bytes: usize) -> Line {
-        Line::new(usage, self.size.unwrap_or(Size::of(bytes)), self.depth)
+    pub(super) fn claim(&self, usage: Use, bytes: usize) -> Claim {
+        Claim { is_alone: self.claimant.is_alone, ..Claim::new(self.line(usage, bytes), bytes) }
+    }
+
+    fn line(&self, usage: Use, bytes: usize) -> Line {
+        Line::new(usage, self.size.unwrap_or(Size::of(bytes)), self.claimant.depth)
     }
 
     /// Returns `Ready` when other calls need the memory, because the reservation has stalled or was a wrong guess.

@@ -19,7 +19,7 @@ use super::{
     account::{Account, Counters, EXCESS_COUNTS_FOR, STARTS_PER_THREAD},
     eviction::{CALLS_GUARANTEED, Client, Scarce},
     fair_share::{LimitUsage, Purpose},
-    memory::{Claim, ConnectionId, Line, Size, Standing, Traffic, Until, Use, WhenFull},
+    memory::{Claim, Claimant, ConnectionId, Line, Size, Standing, Traffic, Until, Use, WhenFull},
     progress::ClientProgress,
     response_size::SmallResponses,
     unread::Unread,
@@ -247,16 +247,18 @@ impl Share {
             || self.accounts.memory.held() > self.limits().buffer_bytes_max() && self.makes_room(0, Purpose::New)
     }
 
-    /// Returns whether there is memory for a request of `bytes` that has arrived, and that `depth` handlers wait for.
+    /// Returns whether there is memory for a request of `bytes` that has arrived.
     #[inline]
-    pub(crate) fn has_room_for_request(&self, bytes: usize, depth: u8) -> bool {
-        bytes <= SMALL_MESSAGE_BYTES || self.could_reserve_request(bytes, depth) || self.makes_room(bytes, Purpose::New)
+    pub(crate) fn has_room_for_request(&self, bytes: usize, claimant: Claimant) -> bool {
+        bytes <= SMALL_MESSAGE_BYTES
+            || self.could_reserve_request(bytes, claimant)
+            || self.makes_room(bytes, Purpose::New)
     }
 
-    fn could_reserve_request(&self, bytes: usize, depth: u8) -> bool {
+    fn could_reserve_request(&self, bytes: usize, Claimant { depth, is_alone }: Claimant) -> bool {
         let memory = &self.accounts.memory;
         let is_small = bytes <= self.limits().buffer_bytes_per_connection_max() / 8;
-        let claim = Claim::new(Line::new(Use::Request, Size::of(bytes), depth), bytes);
+        let claim = Claim { is_alone, ..Claim::new(Line::new(Use::Request, Size::of(bytes), depth), bytes) };
         is_small && memory.is_plentiful() || memory.with(|ledger| ledger.would_grant(self.in_ledger, &claim))
     }
 
@@ -282,7 +284,8 @@ impl Share {
             let doubled = LimitUsage { connection: 2 * usage.connection, ..usage };
             (usage.connection, standing.is_within_share(doubled, Purpose::New), standing.has_large_request())
         });
-        let has_room = has_room || self.is_contended() && !has_large_request && self.could_reserve_request(1, 0);
+        let has_room =
+            has_room || self.is_contended() && !has_large_request && self.could_reserve_request(1, Claimant::default());
         has_room || own <= self.limits().message_bytes_max() / 2 && self.makes_room(0, Purpose::New)
     }
 

@@ -8,7 +8,7 @@ use std::{
     task::{self, Poll},
 };
 
-use super::{MemoryReservation, Rank, ResponseSize, Share, Until, Use, likely_bytes, memory::Claim};
+use super::{Claimant, MemoryReservation, ResponseSize, Share, Until, Use, likely_bytes, memory::Claim};
 use crate::call::{BATCH_BYTES, BUDGET_STEP_BYTES, Backlog, Demand, ResponseBudget, Room};
 
 /// Accounts for the responses of a streaming call, in the handler's queue and in the carrier's send buffer.
@@ -24,9 +24,9 @@ pub(crate) struct StreamBudget {
 }
 
 impl StreamBudget {
-    /// Creates the budget of a call that `depth` handlers wait for.
-    pub(crate) fn new(share: &Arc<Share>, item_size: Arc<ResponseSize>, depth: u8) -> Self {
-        let undelivered = MemoryReservation::of_call(share, Until::Transferred, depth);
+    /// Creates the budget of a call.
+    pub(crate) fn new(share: &Arc<Share>, item_size: Arc<ResponseSize>, claimant: Claimant) -> Self {
+        let undelivered = MemoryReservation::of_call(share, Until::Transferred, claimant);
         let next = undelivered.sibling(Until::Processed);
         Self { undelivered, need: Need::Now, next, item_size, largest_item: 0 }
     }
@@ -110,8 +110,8 @@ impl ResponseBudget for StreamBudget {
                 let bytes = expected.max(BATCH_BYTES);
                 // The items will count together with the undelivered ones, so they need room in that line.
                 let likely_bytes = self.likely(bytes);
-                let line = self.next.line(Use::Response, backlog.undelivered + likely_bytes);
-                let claim = Claim { line, bytes, likely_bytes, rank: Rank::NORMAL };
+                let together = self.next.claim(Use::Response, backlog.undelivered + likely_bytes);
+                let claim = Claim { bytes, likely_bytes, ..together };
                 // Only requests are refused.
                 let _ = std::task::ready!(self.next.poll_claim(&claim, cx));
                 self.need = need;

@@ -33,17 +33,19 @@ pub(crate) struct Fields {
     pub(crate) flow: Flow,
     /// The number of handlers that wait for a call.
     pub(crate) depth: u8,
-    /// `None` unless a large response to a unary call should wait for credit.
+    /// `None` unless a director forwards the call. A large unary response should then wait for credit.
     pub(crate) pacing: Option<Pacing>,
     /// The tag of an unknown critical field. The call must be refused.
     pub(crate) unknown_critical: Option<u8>,
 }
 
-/// A director's knowledge of a call whose response it paces.
+/// A director's knowledge of its own caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Pacing {
     /// Whether the method's last response to the director's caller was small.
     pub(crate) expects_small_response: bool,
+    /// Whether that caller has at most one other call at the director.
+    pub(crate) is_alone: bool,
 }
 
 /// The part of a message on a stream of its own in flow control. Each variant has a number of bytes.
@@ -125,7 +127,10 @@ impl Fields {
                 WAITING => fields.flow = Flow::Waiting(read_u32(&value)?),
                 CREDIT => fields.flow = Flow::Credit(read_u32(&value)?),
                 DEPTH => fields.depth = value.first().copied().unwrap_or(0),
-                PACED => fields.pacing = Some(Pacing { expects_small_response: value.first() == Some(&1) }),
+                PACED => {
+                    let [expects_small_response, is_alone] = [0, 1].map(|index| value.get(index) == Some(&1));
+                    fields.pacing = Some(Pacing { expects_small_response, is_alone });
+                }
                 #[cfg(feature = "json")]
                 ENCODING if *value == [JSON] => fields.encoding = Encoding::Json,
                 SCHEMA => fields.schema = (&*value).try_get_u64_le().unwrap_or(0),
@@ -210,7 +215,7 @@ impl Fields {
             out.put_slice(&[DEPTH, 1, 0, self.depth]);
         }
         if let Some(pacing) = self.pacing {
-            out.put_slice(&[PACED, 1, 0, pacing.expects_small_response.into()]);
+            out.put_slice(&[PACED, 2, 0, pacing.expects_small_response.into(), pacing.is_alone.into()]);
         }
         out.put_slice(self.compression.field());
         out.put_slice(self.encoding.field());
@@ -227,7 +232,7 @@ impl Fields {
         let failure = error_class + late_refusal + forwarded;
         let flow = self.flow.field().map_or(0, |_| FIELD_HEADER_BYTES + FLOW_BYTES);
         let depth = if self.depth == 0 { 0 } else { FIELD_HEADER_BYTES + 1 };
-        let flow = flow + depth + self.pacing.map_or(0, |_| FIELD_HEADER_BYTES + 1);
+        let flow = flow + depth + self.pacing.map_or(0, |_| FIELD_HEADER_BYTES + 2);
         metadata + user + failure + flow + self.compression.field().len() + self.encoding.field().len()
     }
 }

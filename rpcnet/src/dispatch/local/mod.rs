@@ -24,7 +24,7 @@ use crate::{
     codec::Body,
     config::InlineHandlers,
     interceptors::{Call, RunningAttempt, ended_by_interceptor},
-    limits::{CallCharge, Exemption, MemoryReservation, Share},
+    limits::{CallCharge, Claimant, Exemption, MemoryReservation, Share},
     proto::{Fields, Status},
     slots::{priority_of, priority_of_stream},
     sys::runtime::{sleep, timeout_at},
@@ -217,9 +217,10 @@ impl LocalSession {
         reserved: Option<MemoryReservation>,
         deadline: Instant,
     ) -> Result<Reply, RpcError> {
-        let depth = call.context().depth();
+        let claimant = Claimant::new(call.context().depth(), None);
         let uncounted_bytes = if reserved.is_some() { 0 } else { request_bytes };
-        let permit = self.server.as_ref().map(|server| CallCharge::with_request(&server.share, uncounted_bytes, depth));
+        let permit =
+            self.server.as_ref().map(|server| CallCharge::with_request(&server.share, uncounted_bytes, claimant));
         if let Some(server) = &self.server {
             server.link.track(call.context(), Weak::new());
         }
@@ -320,7 +321,7 @@ impl Served {
 
     /// Counts a streaming call and its memory, or returns the reply that refuses it.
     fn stream_permit(&self, request_bytes: usize, depth: u8) -> Result<CallCharge, Reply> {
-        let mut permit = CallCharge::new(&self.share, true, depth);
+        let mut permit = CallCharge::new(&self.share, true, Claimant::new(depth, None));
         permit.memory.count_local_stream(request_bytes).map_err(|_| no_memory(&self.share))?;
         Ok(permit)
     }

@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 
 pub(super) use ledger::{Answer, ConnectionId, HoldingId};
 pub(super) use rules::{Claim, Line, MemoryLimits, Standing, WhenFull, purpose_of};
-pub(crate) use rules::{Rank, Until};
+pub(crate) use rules::{Claimant, Rank, Until};
 pub(crate) use totals::Use;
 pub(super) use totals::{Cover, Size};
 pub(crate) use traffic::Traffic;

@@ -3,15 +3,19 @@
 //! A [`Claim`] has three sources, which the ledger tries in this order:
 //!
 //! 1. The connection's [fair share](crate::limits::fair_share) of the budget. Heavy clients take turns in it.
-//! 2. The *reserve* beyond the budget, if the connection holds little of this kind. A message takes at most half of the
-//!    free reserve, so a smaller one still fits. Light clients therefore do not wait for heavy ones.
+//!    The size of a response is only a guess, so the first one of a connection may exceed the budget by a quarter.
+//! 2. The *reserve*, which the shares leave free, if the connection holds little of this kind. A message takes at most
+//!    half of the free reserve, so a smaller one still fits. Light clients therefore do not wait for heavy ones.
 //! 3. The *turn* of its [`Line`]. One line may depend on another: a handler with a large request may wait for an upload,
 //!    for a call to another server that calls back, and for its response. So each line can always move by one message.
 
 use std::cmp::Reverse;
 
 use super::totals::{Cover, Size, Totals, Use};
-use crate::limits::fair_share::{LimitUsage, Purpose};
+use crate::{
+    limits::fair_share::{LimitUsage, Purpose},
+    proto::{Fields, Pacing},
+};
 
 /// The holdings that wait behind each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,6 +40,25 @@ impl Line {
     }
 }
 
+/// The properties of a call that apply to all its claims.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Claimant {
+    /// The number of handlers that wait for the call.
+    pub(crate) depth: u8,
+    /// Whether a director has forwarded the only call of its own caller. It counts like a connection that holds nothing.
+    pub(crate) is_alone: bool,
+}
+
+impl Claimant {
+    pub(crate) fn new(depth: u8, pacing: Option<Pacing>) -> Self {
+        Self { depth, is_alone: pacing.is_some_and(|pacing| pacing.is_alone) }
+    }
+
+    pub(crate) fn of(fields: &Fields) -> Self {
+        Self::new(fields.depth, fields.pacing)
+    }
+}
+
 /// A request for memory.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Claim {
@@ -45,11 +68,13 @@ pub(crate) struct Claim {
     /// Less than `bytes` if that is a guess from the calls of other clients, and this one usually needs less.
     pub(crate) likely_bytes: usize,
     pub(crate) rank: Rank,
+    /// See [`Claimant::is_alone`].
+    pub(crate) is_alone: bool,
 }
 
 impl Claim {
     pub(crate) fn new(line: Line, bytes: usize) -> Self {
-        Self { line, bytes, likely_bytes: bytes, rank: Rank::NORMAL }
+        Self { line, bytes, likely_bytes: bytes, rank: Rank::NORMAL, is_alone: false }
     }
 }
 
@@ -116,28 +141,33 @@ impl Standing<'_> {
             (Use::Ahead, _) => self.room_ahead(0) > 0,
             // The handler may hold a lock that other clients wait for.
             _ if claim.rank == Rank::Running && self.server.in_budget() < self.limits.budget => true,
-            (_, WhenFull::Wait) => self.has_room(usage),
+            (Use::Response, WhenFull::Wait) if self.admits_first_response(claim, more) => true,
+            (_, WhenFull::Wait) => self.has_room(usage) && self.server.in_budget() < self.limits.of_shares(),
             (Use::Response, WhenFull::Refuse) if until != Until::Responded => self.has_room(usage),
             (_, WhenFull::Refuse) => self.is_within_share(self.charged().with(more), purpose_of(usage)),
         }
     }
 
-    /// Returns whether the reserve has `more` bytes for a holding in `line`.
-    pub(crate) fn reserve_has(&self, line: Line, more: usize) -> bool {
-        // Data that could not wait may have exceeded the budget. Only the lightest messages ignore that.
-        let is_light = more <= self.limits.reserve() / LIGHT_PART;
-        let excess = if is_light { 0 } else { self.server.in_budget().saturating_sub(self.limits.budget) };
-        let free = self.free_reserve().saturating_sub(excess);
-        self.limits.lends_to(line.usage)
+    /// Returns whether a claim is for the only response of its caller, and stays below the ceiling for these.
+    fn admits_first_response(&self, claim: &Claim, more: usize) -> bool {
+        let ceiling = self.limits.budget.saturating_add(self.limits.budget / FIRST_RESPONSES_PART);
+        (claim.is_alone || self.connection.held_for(Use::Response) == 0) && self.server.charged() + more <= ceiling
+    }
+
+    /// Returns whether the reserve has `more` bytes for a claim.
+    pub(crate) fn reserve_has(&self, claim: &Claim, more: usize) -> bool {
+        let free = self.free_reserve();
+        let held = if claim.is_alone { 0 } else { self.connection[claim.line.kind()] };
+        self.limits.lends_to(claim.line.usage)
             && more <= free / MESSAGE_PART
-            && self.connection[line.kind()] <= free.min(self.limits.connection_max) / HOLDER_PART
+            && held <= free.min(self.limits.connection_max) / HOLDER_PART
     }
 
     /// Returns the window that the reserve has for a stream whose reader keeps up, and which holds `own` bytes ahead of
     /// that reader. Credit leaves half of the reserve to messages.
-    pub(crate) fn reserve_for_window(&self, own: usize) -> usize {
+    pub(crate) fn reserve_for_window(&self, own: usize, claimant: Claimant) -> usize {
         let free = self.free_reserve();
-        let others = self.connection.held_for(Use::Ahead).saturating_sub(own);
+        let others = if claimant.is_alone { 0 } else { self.connection.held_for(Use::Ahead).saturating_sub(own) };
         let may_borrow = self.limits.when_full == WhenFull::Wait && others <= free / HOLDER_PART;
         if may_borrow { free.saturating_sub(self.limits.reserve() / 2) / WINDOW_PART } else { 0 }
     }
@@ -256,11 +286,16 @@ impl MemoryLimits {
         self.connection_max / 4
     }
 
-    fn reserve(&self) -> usize {
+    pub(super) fn reserve(&self) -> usize {
         match self.when_full {
             WhenFull::Wait => self.budget / RESERVE_PART,
-            WhenFull::Refuse => self.budget / RESERVE_PART / 2,
+            WhenFull::Refuse => self.budget / RESERVE_BEYOND_MAXIMUM_PART,
         }
+    }
+
+    /// Returns the part of the budget that the shares of all connections may take together.
+    fn of_shares(&self) -> usize {
+        self.budget - self.reserve()
     }
 
     /// Returns whether a use may exceed the budget. Under a maximum, only responses may, because the requests of their
@@ -291,9 +326,15 @@ pub(crate) fn purpose_of(usage: Use) -> Purpose {
 /// The greatest depth with a line of its own.
 pub(super) const DEPTH_MAX: u8 = 15;
 
-/// The reserve is the budget divided by this number, and half of that under a maximum. With the turns and the data that
-/// cannot wait, a server stays within 1.5 budgets.
-const RESERVE_PART: usize = 4;
+/// The reserve is the budget divided by this number. The share of one address leaves about as much free anyway.
+const RESERVE_PART: usize = 16;
+
+/// Requests can fill a maximum, so their responses have a reserve beyond it: the maximum divided by this number.
+const RESERVE_BEYOND_MAXIMUM_PART: usize = 8;
+
+/// The first responses of connections may exceed the budget by the budget divided by this number. With the turns and the
+/// data that cannot wait, a server stays within 1.5 budgets.
+const FIRST_RESPONSES_PART: usize = 4;
 
 /// One address leaves the reserve divided by this number to the others.
 const OTHER_ADDRESSES_PART: usize = 4;
@@ -301,14 +342,11 @@ const OTHER_ADDRESSES_PART: usize = 4;
 /// One message may take the free reserve divided by this number.
 const MESSAGE_PART: usize = 2;
 
-/// A message of up to the reserve divided by this number is light. By default, that is at least 256 KiB.
-const LIGHT_PART: usize = 128;
-
 /// A connection may borrow while it holds at most the free reserve divided by this number, of the same kind.
 const HOLDER_PART: usize = 8;
 
 /// One window may take the free part of the reserve for credit divided by this number.
-const WINDOW_PART: usize = 16;
+const WINDOW_PART: usize = 4;
 
 /// Stalled calls may keep the budget divided by this number.
 const STALLED_PART: usize = 16;

@@ -120,7 +120,7 @@ impl Connection {
             StreamKind::Streaming,
             time_left_ms,
             call.method_id,
-            Fields { flow, depth: call.depth, ..fields },
+            Fields { flow, depth: call.depth, pacing: call.pacing, ..fields },
         );
         let packets_sent = self.shared.carrier.path().sent();
         let memory = ResponseMemory::new(self.shared.share.as_ref());

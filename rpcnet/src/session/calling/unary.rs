@@ -192,7 +192,7 @@ impl Connection {
     ) -> Result<Submitted<'a>, RpcError> {
         let time_left_ms = call.time_left_ms(now).ok_or_else(expired_unsent)?;
         let fields = self.request_fields(call.schema, metadata, call.encoding, call.forwarded_user.clone())?;
-        let fields = Fields { depth: call.depth, pacing: call.paced_by.as_ref().map(Context::pacing), ..fields };
+        let fields = Fields { depth: call.depth, pacing: call.paced_by.as_ref().and_then(Context::pacing), ..fields };
         if let Some(message) = request.large() {
             return self.submit_large((permit, None), call, fields, message).map(Submitted::Sent);
         }

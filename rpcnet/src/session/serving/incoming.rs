@@ -12,17 +12,17 @@ use crate::{
         credit::{ReadAhead, Receiver},
     },
     codec::Body,
-    limits::{ArrivingMessage, Share},
+    limits::{ArrivingMessage, Claimant, Share},
     proto::FIRST_CREDIT_BYTES,
 };
 
 impl Session {
     /// Starts granting credit for the requests of a streaming call, if the client obeys it.
-    pub(super) fn grant_credit(&self, frames: &mut FrameReceiver) {
+    pub(super) fn grant_credit(&self, frames: &mut FrameReceiver, claimant: Claimant) {
         if !self.obeys_credit() {
             return;
         }
-        let (memory, buffered_max) = self.share.request_window(|| self.request_windows.window(None));
+        let (memory, buffered_max) = self.share.request_window(claimant, || self.request_windows.window(None));
         let round_trip = self.carrier.path().min_rtt();
         let mut credit = Receiver::new(&self.credits, frames.position(), memory, self.host.windows, round_trip);
         // The data that has arrived with the head may have used up the first credit.

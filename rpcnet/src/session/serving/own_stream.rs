@@ -15,7 +15,7 @@ use crate::{
     carrier::{FrameReceiver, SendStream},
     codec::Body,
     dispatch::{AdmittedCall, Arrival, DECODING_PAUSE, ReplyFuture, Starter, count_late_refusal, no_memory},
-    limits::{CallCharge, Charge, Exemption, MemoryReservation, Resource, Until},
+    limits::{CallCharge, Charge, Claimant, Exemption, MemoryReservation, Resource, Until},
     proto::{Compression, Flow, FrameKind, RequestHead, put_frame},
     service::Reply,
 };
@@ -39,8 +39,9 @@ pub(super) async fn serve(
 ) -> Result<Option<ServedStream<'_>>, RpcError> {
     let mut head = RequestHead::read(session.first_data(frames.payload_of(FrameKind::Request)).await?)?.0;
     let is_streaming = arrival.is_streaming();
+    let claimant = Claimant::of(&head.fields);
     if is_streaming {
-        session.grant_credit(&mut frames);
+        session.grant_credit(&mut frames, claimant);
     }
     let open = session.open_call(send.id());
     let compression =
@@ -58,7 +59,7 @@ pub(super) async fn serve(
     };
     let counted = is_streaming.then(|| session.count_stream());
     // The call counts towards the limits from here on, because a partially received message takes memory as well.
-    let permit = CallCharge::new(&session.share, is_streaming, admitted.depth);
+    let permit = CallCharge::new(&session.share, is_streaming, claimant);
     let mut forwarded = Exemption::of_forwarded(&session.share);
     let read = match admitted.route.raw && is_streaming {
         // Raw handlers have no arguments, so all messages are requests.
@@ -109,7 +110,7 @@ fn admit<'a>(
 /// Pauses before a reply after which the client repeats its call at once.
 async fn delay_repetition(session: &Session, flow: Flow, reply: &Reply) {
     if matches!(flow, Flow::Waiting(_)) && reply.is_budget_full() {
-        let _counted = CallCharge::new(&session.share, false, 0);
+        let _counted = CallCharge::new(&session.share, false, Claimant::default());
         sleep(DECODING_PAUSE).await;
     }
 }

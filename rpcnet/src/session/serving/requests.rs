@@ -22,7 +22,7 @@ use crate::{
     carrier::FrameReceiver,
     codec::{Body, copy_if_small},
     dispatch::QUEUE_BYTES_MAX,
-    limits::{ArrivingMessage, MemoryReservation, Share, Until, Use, out_of_memory},
+    limits::{ArrivingMessage, Claimant, MemoryReservation, Share, Until, Use, out_of_memory},
     proto::{Grant, UNANNOUNCED_BYTES_MAX},
 };
 
@@ -65,7 +65,8 @@ async fn read_requests(
 ) -> Result<(), RpcError> {
     let share = &session.share;
     let requests = &handler.requests;
-    let mut memory = MemoryReservation::of_call(share, Until::Transferred, handler.context.depth());
+    let claimant = Claimant::new(handler.context.depth(), handler.context.pacing());
+    let mut memory = MemoryReservation::of_call(share, Until::Transferred, claimant);
     let mut queue_bytes = QUEUE_BYTES_MAX;
     loop {
         if mem::replace(&mut queue_bytes, queue_bytes_of(session, frames)) != queue_bytes {

@@ -55,19 +55,6 @@ fn calls(scale: Scale) -> [Burst; 5] {
     ]
 }
 
-/// Returns whether the heavy clients send unary requests in the size class of one of the light client's.
-pub(super) fn resembles_heavy_requests(plan: &Plan) -> bool {
-    let class = |burst: &Burst| {
-        matches!(burst.kind, Kind::Put | Kind::Exchange)
-            .then(|| CLASS_ENDS.partition_point(|end| *end < burst.item_bytes))
-    };
-    let own = Vec::from_iter(calls(plan.scale).iter().filter_map(class));
-    plan.bursts.iter().filter_map(class).any(|heavy| own.contains(&heavy))
-}
-
-/// The sizes at which a server's classes of messages end.
-const CLASS_ENDS: [usize; 3] = [16 << 10, 128 << 10, 1 << 20];
-
 /// No burst has this index.
 const GROUP: (usize, usize) = (usize::MAX, 0);
 

@@ -28,7 +28,7 @@ use crate::{
 /// Runs a plan. Reports each failed or hung call, a server that has used too much memory, and a delayed light client.
 #[expect(clippy::print_stdout, reason = "`--nocapture` shows the figures of each plan")]
 pub fn run(plan: &Plan) -> Report {
-    let (world, failure) = simulate(plan, plan.scale.budget());
+    let (world, failure) = simulate(plan);
     let errors = world.errors.take().into_iter().map(|(error, calls)| format!("{calls} calls of {error}"));
     let mut violations = Vec::from_iter(failure.into_iter().chain(errors));
     let budgets = world.peak.get().saturating_sub(plan.unscaled_bytes()) as f64 / plan.scale.budget() as f64;
@@ -41,7 +41,7 @@ pub fn run(plan: &Plan) -> Report {
         "seed {}, {:?}: {budgets:.2} budgets; the light client takes {slowdown:.2} times as long",
         plan.seed, plan.route
     );
-    if alone.is_zero() || slowdown > SLOWDOWN_MAX && !is_due_to_shared_connection(plan, beside) {
+    if alone.is_zero() || slowdown > SLOWDOWN_MAX {
         violations.push(format!("a round of the light client takes {alone:?} alone, and {beside:?} beside the others"));
     }
     if !violations.is_empty() {
@@ -50,19 +50,8 @@ pub fn run(plan: &Plan) -> Report {
     Report { violations, ends: Vec::new() }
 }
 
-/// Returns whether a slow `round` is the result of a director, whose callers all share its connection to the worker.
-/// The worker cannot tell their requests of one size apart. Otherwise, the round must be slow with plenty of memory too.
-#[expect(clippy::print_stdout, reason = "`--nocapture` shows the figures of each plan")]
-fn is_due_to_shared_connection(plan: &Plan, round: Duration) -> bool {
-    plan.route == Route::Director && {
-        let with_plenty = simulate(plan, PLENTY_BUDGETS * plan.scale.budget()).0.rounds.get().beside;
-        println!("seed {}: its round takes {round:?}, and {with_plenty:?} with plenty of memory", plan.seed);
-        round <= with_plenty.mul_f64(SLOWDOWN_MAX) || light::resembles_heavy_requests(plan)
-    }
-}
-
-/// Runs the hosts of a plan, whose servers have this `budget`. Returns their state, and the failure of a host.
-fn simulate(plan: &Plan, budget: usize) -> (Rc<World>, Option<String>) {
+/// Runs the hosts of a plan. Returns their state, and the failure of a host.
+fn simulate(plan: &Plan) -> (Rc<World>, Option<String>) {
     let mut sim = Builder::new()
         .simulation_duration(2 * callers::PATIENCE)
         .tick_duration(LATENCY)
@@ -72,7 +61,7 @@ fn simulate(plan: &Plan, budget: usize) -> (Rc<World>, Option<String>) {
         .build_seeded(plan.seed);
     let identity = Identity::self_signed([SERVER]).expect("a valid name");
     let (errors, peak, rounds) = Default::default();
-    let world = Rc::new(World { plan: plan.clone(), budget, identity, errors, peak, rounds });
+    let world = Rc::new(World { plan: plan.clone(), identity, errors, peak, rounds });
     let shared = || Rc::clone(&world);
     if plan.route == Route::Reverse {
         sim.client(SERVER, shared().call_clients());
@@ -111,7 +100,6 @@ fn simulate(plan: &Plan, budget: usize) -> (Rc<World>, Option<String>) {
 /// The state that all hosts share.
 struct World {
     plan: Plan,
-    budget: usize,
     identity: Identity,
     /// The number of calls with each error.
     errors: RefCell<BTreeMap<String, usize>>,
@@ -229,7 +217,7 @@ impl World {
         config
             .with_simulated_network()
             .with_max_message_size(self.plan.scale.message_bytes_max())
-            .with_memory_budget(self.budget)
+            .with_memory_budget(self.plan.scale.budget())
     }
 
     fn client_config(&self) -> Result<ClientConfig> {
@@ -253,11 +241,8 @@ const LATENCY: Duration = Duration::from_millis(10);
 /// The packets that a socket can receive in one step.
 const PACKETS_MAX: usize = 16_384;
 
-/// The most memory that a server may use, as a multiple of its budget. The reserve lies beyond the budget.
+/// The most memory that a server may use, as a multiple of its budget. First responses and turns lie beyond it.
 const BUDGETS_MAX: f64 = 1.5;
 
 /// The longest round of the light client, as a multiple of its round alone.
 const SLOWDOWN_MAX: f64 = 2.0;
-
-/// The multiple of the budget with which no call waits for memory.
-const PLENTY_BUDGETS: usize = 64;

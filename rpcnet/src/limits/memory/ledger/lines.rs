@@ -95,7 +95,7 @@ impl<C: Clone> Ledger<C> {
         let standing = self.standing(connection);
         if standing.share_has(claim, until, claim.bytes - held) {
             Some(Source::Share)
-        } else if standing.reserve_has(claim.line, claim.likely_bytes.saturating_sub(held)) {
+        } else if standing.reserve_has(claim, claim.likely_bytes.saturating_sub(held)) {
             Some(Source::Reserve)
         } else {
             self.is_turn_free(claim.line).then_some(Source::Turn)

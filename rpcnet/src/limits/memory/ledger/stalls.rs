@@ -1,11 +1,12 @@
 //! Finds the holdings that must go while memory is short: wrong guesses, and calls without progress.
 
-use std::{cmp::Reverse, mem};
+use std::mem;
 
 use super::{ConnectionId, Holding, HoldingId, Ledger};
 use crate::limits::{
     memory::{Traffic, Until, Use},
     stall::{Stall, StallRule},
+    victims::Victims,
 };
 
 impl<C: Clone> Ledger<C> {
@@ -65,14 +66,14 @@ impl<C: Clone> Ledger<C> {
         }
     }
 
-    fn revoke_largest(&mut self, mut stalled: Vec<HoldingId>) {
-        stalled.sort_by_key(|id| Reverse(self.bytes(*id)));
+    fn revoke_largest(&mut self, stalled: Vec<HoldingId>) {
         let tolerated = self.limits.stalled_max();
         let before: usize = stalled.iter().map(|id| self.bytes(*id)).sum();
         // The next check shows whether this much has ended the shortage.
         let target = tolerated.max(before.saturating_sub(tolerated.max(1)));
         let mut left = before;
-        for id in stalled {
+        let peer_of = |id: HoldingId| self.addresses[self.connections[self.holdings[id.0].connection].address].key;
+        for id in Victims::from_iter(stalled.into_iter().map(|id| (peer_of(id), self.bytes(id), id))) {
             if left <= target {
                 break;
             }

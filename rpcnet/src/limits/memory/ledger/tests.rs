@@ -14,7 +14,6 @@ const BUDGET: usize = 64 * MIB;
 const MESSAGE: usize = 4 * MIB;
 const STALL: StallRule = StallRule { checks: 8, bytes: 1000 };
 const USES: [Use; 3] = [Use::Request, Use::Item, Use::Response];
-const RESERVE: usize = BUDGET / 4;
 
 /// Returns a ledger with `count` connections from `addresses` addresses. The owner of each is its index.
 fn ledger(count: u8, addresses: u8) -> (Ledger<u8>, Vec<ConnectionId>) {
@@ -63,6 +62,30 @@ fn guess_from_other_clients_does_not_delay_a_client_with_small_responses() {
     let answers = [MESSAGE, 1000].map(|likely_bytes| {
         let id = ledger.add(light, Until::Responded);
         ledger.claim(id, &Claim { likely_bytes, ..claim(Use::Response, MESSAGE, 0) })
+    });
+    assert_eq!(answers, [Answer::Waits, Answer::Granted]);
+}
+
+#[test]
+fn only_the_first_response_of_a_connection_exceeds_the_budget() {
+    let (mut ledger, connections) = ledger(100, 100);
+    for &connection in connections[1..].iter().cycle().take(400) {
+        ask(&mut ledger, connection, Use::Request, MIB, Until::Processed);
+    }
+    assert!(ledger.held() <= BUDGET + MIB, "{} bytes", ledger.held());
+    let responses = [(); 3].map(|()| ask(&mut ledger, connections[0], Use::Response, MESSAGE, Until::Responded));
+    assert_eq!(responses.map(|id| ledger.bytes(id)), [MESSAGE, MESSAGE, 0], "the first one, and the turn");
+}
+
+#[test]
+fn only_call_of_a_directors_caller_does_not_wait_for_the_calls_of_other_callers() {
+    let (mut ledger, connections) = ledger(1, 1);
+    for _ in 0..BUDGET / MIB {
+        ask(&mut ledger, connections[0], Use::Request, MIB, Until::Processed);
+    }
+    let answers = [false, true].map(|is_alone| {
+        let id = ledger.add(connections[0], Until::Processed);
+        ledger.claim(id, &Claim { is_alone, ..claim(Use::Request, MIB, 0) })
     });
     assert_eq!(answers, [Answer::Waits, Answer::Granted]);
 }
@@ -242,8 +265,9 @@ proptest! {
             apply(&mut ledger, &connections, &mut open, step);
             prop_assert_eq!(ledger.held(), open.iter().map(|id| ledger.bytes(*id)).sum::<usize>());
             let turns: usize = ledger.turns.values().map(|turn| ledger.bytes(turn.holder)).sum();
-            prop_assert!(ledger.server.borrowed <= RESERVE);
-            prop_assert!(ledger.held() <= BUDGET + MESSAGE + ledger.server.borrowed + turns);
+            prop_assert!(ledger.server.borrowed <= ledger.limits.reserve());
+            prop_assert!(ledger.held() <= BUDGET + BUDGET / 4 + ledger.server.borrowed + turns);
+            prop_assert!(ledger.server.held_for(Use::Request) <= BUDGET + MESSAGE + turns);
             prop_assert_eq!(revoked(&ledger, &open), [], "the server's own delay is not the client's fault");
         }
     }

@@ -10,7 +10,7 @@ use crate::{
     Context,
     call::CancelHandle,
     dispatch::{Arrival, Begun, ReplyFuture, Starter},
-    limits::{CallCharge, SMALL_MESSAGE_BYTES},
+    limits::{CallCharge, Claimant, SMALL_MESSAGE_BYTES},
     proto::{LANE_MESSAGE_BYTES_MAX, ProtocolError, RequestHead},
     service::Reply,
     session::serving::{
@@ -116,7 +116,7 @@ impl<'a> Calls<'a> {
     /// Prepares to move a call to another task. Its id stays in use until its response arrives through the queue.
     fn responder(&mut self, head: &RequestHead, context: Context, request_bytes: usize) -> Responder {
         self.in_flight.insert(head.call_id, context.cancel_handle());
-        let permit = CallCharge::with_request(&self.session.share, request_bytes, head.fields.depth);
+        let permit = CallCharge::with_request(&self.session.share, request_bytes, Claimant::of(&head.fields));
         let queue = Arc::clone(&self.response_queue);
         Responder::new(self.session, queue, self.writer.stream_id(), head, context, permit)
     }

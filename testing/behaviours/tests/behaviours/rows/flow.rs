@@ -3,7 +3,6 @@
 use futures::future::join_all;
 
 use crate::{
-    columns::Entrance,
     rig::Rig,
     service::{HOLD, Method},
     settings::MEMORY_BUDGET,
@@ -17,9 +16,6 @@ const WAITING_UPLOADS: usize = 20;
 
 /// Enough to fill the window of a stream.
 const WORDS: usize = 20;
-
-/// The memory beyond the budget for connections that hold little.
-const RESERVE: usize = MEMORY_BUDGET / 4;
 
 /// Makes the handler hold each [`HOLD`] until the returned function is called. It answers each word with its length.
 fn hold_and_measure(rig: &Rig) -> impl FnOnce() {
@@ -62,9 +58,7 @@ pub(super) async fn burst_beyond_the_budget_waits(rig: &Rig) {
     // A small call does not wait behind the burst.
     assert_eq!(rig.call(Method::Unary, &["a"]).await.success(), lengths(&["a"]));
     let started = rig.handler.started.len();
-    // Each HTTP call has a connection of its own, which holds nothing yet and may therefore use the reserve.
-    let reserve = if rig.column.entrance == Entrance::Http { RESERVE } else { 0 };
-    assert!(started <= (MEMORY_BUDGET + reserve) / WORD_BYTES, "{started} handlers have started");
+    assert!(started <= MEMORY_BUDGET / WORD_BYTES, "{started} handlers have started");
     open();
     for call in join_all(calls).await {
         assert_eq!(call.success(), lengths(&[HOLD, &word]));
