@@ -220,12 +220,16 @@ async def test_waiting_call_may_have_run_only_after_its_message(tmp_path, is_sen
         await failure_of(calling, ErrorKind.CANCELLED, executed)
 
 
-async def test_other_overload_is_not_repeated(tmp_path):
+async def check_overload_is_not_repeated(tmp_path, description):
     async with played(tmp_path, LIMITS) as (client, server):
         calling = call(client)
         await server.read(LANE, wire.REQUEST)
-        server.write(LANE, lane_response(Status.OVERLOADED, b"increase `with_max_memory_for_messages`"))
+        server.write(LANE, lane_response(Status.OVERLOADED, description))
         await failure_of(calling, ErrorKind.OVERLOADED, Executed.NO)
+
+
+async def test_other_overload_is_not_repeated(tmp_path):
+    await check_overload_is_not_repeated(tmp_path, b"increase `with_max_memory_for_messages`")
 
 
 async def test_streaming_calls_at_their_limit_leave_streams_for_unary_calls(tmp_path):

@@ -4,11 +4,20 @@ import asyncio
 
 import msgpack
 import pytest
-from conftest import failure_of
 from played_server import FIRST_STREAM, LANE, SERVER_LANE, played
-from test_credit import DONE, LIMITS, UNARY, call, fields_of, head, lane_response, response, upload
+from test_credit import (
+    DONE,
+    LIMITS,
+    UNARY,
+    call,
+    check_overload_is_not_repeated,
+    fields_of,
+    head,
+    lane_response,
+    response,
+    upload,
+)
 
-from rpcnet import ErrorKind, Executed
 from rpcnet import _frames as wire
 from rpcnet._errors import Status
 
@@ -67,8 +76,4 @@ async def test_call_after_the_end_of_its_handler_has_no_depth(tmp_path):
 
 
 async def test_call_that_is_refused_for_its_depth_is_not_repeated(tmp_path):
-    async with played(tmp_path, LIMITS) as (client, server):
-        calling = call(client)
-        await server.read(LANE, wire.REQUEST)
-        server.write(LANE, lane_response(Status.OVERLOADED, b"calls are nested too deeply: see `with_memory_budget`"))
-        await failure_of(calling, ErrorKind.OVERLOADED, Executed.NO)
+    await check_overload_is_not_repeated(tmp_path, b"calls are nested too deeply: see `with_memory_budget`")

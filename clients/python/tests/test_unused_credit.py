@@ -2,6 +2,7 @@
 
 import asyncio
 import struct
+from contextlib import asynccontextmanager
 
 import pytest
 from played_server import CONTROL, FIRST_SERVER_STREAM, SERVER_CONTROL, played
@@ -72,11 +73,19 @@ class Source(asyncio.Queue):
         return await self.get()
 
 
-async def test_idle_upload_returns_credit_and_subtracts_it_from_later_limits(tmp_path):
+@asynccontextmanager
+async def idle_upload(tmp_path):
+    """Yields the server, the looks and the source of an upload on stream `ONE`, and then finishes the upload."""
     source = Source()
     async with played(tmp_path, LIMITS) as (client, server):
         looks = Looks(server)
         uploading = upload(client, source)
+        yield server, looks, source
+        await finish(server, ONE, uploading)
+
+
+async def test_idle_upload_returns_credit_and_subtracts_it_from_later_limits(tmp_path):
+    async with idle_upload(tmp_path) as (server, looks, source):
         [offset] = await server.offsets(ONE)
         server.write(CONTROL, grant(ONE, LIMIT))
         await server.settle()
@@ -93,14 +102,10 @@ async def test_idle_upload_returns_credit_and_subtracts_it_from_later_limits(tmp
         assert await server.offsets(ONE) == [offset + KEPT]
         server.write(CONTROL, grant(ONE, LIMIT + 1000))
         assert await server.offsets(ONE) == [offset + KEPT + 1000]
-        await finish(server, ONE, uploading)
 
 
 async def test_stream_keeps_twice_its_latest_bytes_and_returns_no_small_rest(tmp_path):
-    source = Source()
-    async with played(tmp_path, LIMITS) as (client, server):
-        looks = Looks(server)
-        uploading = upload(client, source)
+    async with idle_upload(tmp_path) as (server, looks, source):
         [start] = await server.offsets(ONE)
         server.write(CONTROL, scarce(ONE, LIMIT))
         await looks.next()
@@ -115,7 +120,6 @@ async def test_stream_keeps_twice_its_latest_bytes_and_returns_no_small_rest(tmp
         assert not looks.due
         server.write(CONTROL, scarce(ONE, LIMIT + KEPT))
         assert await looks.next() == {ONE: KEPT}
-        await finish(server, ONE, uploading)
 
 
 async def test_stream_with_waiting_data_returns_nothing(tmp_path):
