@@ -10,6 +10,7 @@ from ._budget import Budget
 from ._call import Method, Service
 from ._config import DEFAULT_MAX_CALLS, Config
 from ._handler_chain import WorkerInterceptor
+from ._order import Caution, Estimate
 from ._places import place_of
 from ._slots import Pool
 from ._stuck import AbandonedWork
@@ -36,7 +37,9 @@ class Handler:
         self.place = place_of(function, method.streams_responses)
         self.submit = submitter_of(function)
         self.pool: Pool | None = None
-        self.threads = Pool(_THREADS_MAX)  # Limits a plain function without a `pool`. It is never lent.
+        # Limits a plain function without a `pool`. It is never lent.
+        self.threads = Pool(_THREADS_MAX, caution=Caution.IN_OVERLOAD)
+        self.estimate = Estimate()  # The time for which a call needs its slot or thread.
 
 
 class Host:

@@ -155,7 +155,7 @@ class Incoming:
             return None
         self._entry.context = self._context
         self._stage = _Stage.RUNNING
-        self._slot = handler.pool.request(self._session) if handler.pool else None
+        self._slot = handler.pool.request(self._session, self.expires_at, handler.estimate) if handler.pool else None
         return self._entry.outcome
 
     def try_respond(self, lane: Stream, outcome: asyncio.Future[object]) -> bool:
@@ -257,7 +257,16 @@ class Incoming:
         self._intercepted = IncomingCall(handler.method.name, self._context)
         return HandlerChain(interceptors, self._intercepted, lambda: self._run(handler)).run()
 
+    def _record_duration(self, slot: Slot) -> None:
+        if self._stage is _Stage.WAITING or (self._status and not self._context._runs_to_end):
+            # Callers also end streams that have served them well.
+            slot.record_stopped(is_loss=not self._is_streaming)
+        else:
+            slot.record_returned()
+
     def _end(self) -> None:
+        if self._slot:
+            self._record_duration(self._slot)
         self._stage = _Stage.ENDED
         self._task = None
         self._context.has_ended = True
@@ -319,7 +328,7 @@ class Incoming:
         if handler.pool and method.resume is not None and not method.no_cancel:
             await self._acquire_stream_slot(handler.pool, method)
         elif pool := handler.pool or (handler.threads if handler.place is Place.THREAD else None):
-            self._slot = pool.request(self._session)
+            self._slot = pool.request(self._session, self.expires_at, handler.estimate)
             if self._slot.turn:
                 await self._slot.turn
             self._context._keep_slot = self._slot.keep
@@ -358,7 +367,8 @@ class Incoming:
         metadata = self._context.metadata
         call = StreamCall(pool, method.id, metadata.get(wire.TICKET_ENTRY, b""), lambda: self.cancel(Status.STOPPED))
         self._stream_call = call
-        if not await call.acquire(self._session, has_passed_queue=wire.TICKET_ONLY_ENTRY in metadata):
+        has_passed_queue = wire.TICKET_ONLY_ENTRY in metadata
+        if not await call.acquire(self._session, has_passed_queue, self.expires_at):
             raise Failed(Status.OVERLOADED, "the stream no longer has a slot")
         self._context._keep_slot = call.keep
         self._context.response_metadata[wire.TICKET_ENTRY] = call.ticket

@@ -1,12 +1,14 @@
 """Limits the calls of some methods that run at once."""
 
 import asyncio
-from collections import OrderedDict
 from collections.abc import Callable, Hashable, Sequence
 from enum import Enum, auto
+from math import inf
+from time import monotonic
 from typing import TYPE_CHECKING
 
 from ._ledger import CHECK_INTERVAL, Claim, Ledger
+from ._order import Caution, Estimate, Order
 
 if TYPE_CHECKING:
     from ._handover import StreamCall
@@ -15,7 +17,7 @@ if TYPE_CHECKING:
 class Pool:
     """Enforces the limit, whatever the callers do. Its ledger lends the slots, so that few calls wait here."""
 
-    def __init__(self, size: int, method_ids: Sequence[int] = ()) -> None:
+    def __init__(self, size: int, method_ids: Sequence[int] = (), caution: Caution = Caution.ALWAYS) -> None:
         self.size = size
         self.method_ids = method_ids
         self.ledger = Ledger(size)
@@ -23,21 +25,21 @@ class Pool:
         self.stuck: dict[Slot, int] = {}  # The number of slots that each stuck one makes useless.
         self.stuck_count = 0
         self._used = 0
-        self._waiting: OrderedDict[Slot, asyncio.Future[None]] = OrderedDict()
+        self._waiting: Order[Slot] = Order(caution)
         self._borrowers: dict[Hashable, Callable[[], None]] = {}
         self._check_timer: asyncio.TimerHandle | None = None
 
     def has_free_slot(self) -> bool:
         return self._used < self.size
 
-    def request(self, holder: Hashable) -> "Slot":
+    def request(self, holder: Hashable, ends_by: float = inf, estimate: Estimate | None = None) -> "Slot":
         """Returns the slot for a call of a connection. If it has a `turn`, the call must wait for that."""
-        slot = Slot(self, holder)
+        slot = Slot(self, holder, estimate or Estimate())
         if self._used < self.size:
             self._start(slot)
         else:
             slot.turn = asyncio.get_running_loop().create_future()
-            self._waiting[slot] = slot.turn
+            self._waiting.add(slot, slot.since, ends_by, slot.estimate)
         return slot
 
     def join(self, holder: Hashable, on_offer_due: Callable[[], None]) -> int:
@@ -82,7 +84,8 @@ class Pool:
     def _release(self, slot: "Slot") -> None:
         match slot.state:
             case _State.WAITING:
-                self._waiting.pop(slot, None)
+                if slot in self._waiting:
+                    self._waiting.give_up(slot, monotonic())
                 return
             case _State.RUNNING:
                 self.ledger.end_call(slot.holder)
@@ -93,9 +96,15 @@ class Pool:
         # The claims come first, so that callers that do not borrow cannot starve them.
         self._settle()
         while self._waiting and self._used < self.size:
-            following, turn = self._waiting.popitem(last=False)
-            if not turn.cancelled():
-                turn.set_result(None)
+            now = monotonic()
+            following = self._waiting.next(now)
+            assert following.turn
+            if following.turn.cancelled():
+                self._waiting.give_up(following, now)
+            else:
+                self._waiting.start(following)
+                following.started_at = now
+                following.turn.set_result(None)
                 self._start(following)
 
     def _set_stuck(self, slot: "Slot", count: int) -> None:
@@ -134,8 +143,11 @@ class _State(Enum):
 class Slot:
     """The place of a call in a pool. It is free when the call has ended, and all work that keeps it."""
 
-    def __init__(self, pool: Pool, holder: Hashable) -> None:
+    def __init__(self, pool: Pool, holder: Hashable, estimate: Estimate) -> None:
         self.holder = holder
+        self.estimate = estimate
+        self.since = monotonic()
+        self.started_at = self.since  # Moves when a waiting call gets its turn.
         self.state = _State.WAITING
         self.turn: asyncio.Future[None] | None = None
         self.on_release: Callable[[], None] | None = None
@@ -167,6 +179,21 @@ class Slot:
         if self.state is _State.LINGERING:
             self.holder = holder
             self._pool._attach(self)
+
+    def record_returned(self) -> None:
+        """Records that the handler has ended by itself."""
+        self.estimate.record(monotonic() - self.started_at)
+
+    def record_stopped(self, is_loss: bool) -> None:
+        """Records that the call was cancelled or has expired. `is_loss` says that its work was of no use."""
+        if self.state is _State.WAITING:
+            return
+        now = monotonic()
+        duration = now - self.started_at
+        # A stopped handler frees its slot at once. In an overload, all calls can thus start, and none is lost earlier.
+        if is_loss and self.turn and duration < (self.estimate.mean or 0):
+            self._pool._waiting.record_loss(self.since, now)
+        self.estimate.record_stopped(duration)
 
     def end_call(self) -> None:
         self._remove_user()
