@@ -53,6 +53,13 @@ groups:
         annotations:
           summary: "a handler of {{ $labels.rpc_method }} in {{ $labels.instance }} is {{ $value | humanizeDuration }} overdue"
           runbook: RUNBOOK.md#rpcnethandlershang
+      - alert: RpcnetMethodNeedsSlots
+        expr: max by (job, rpc_method) (rpcnet_server_needs_slots) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "handlers of {{ $labels.rpc_method }} in {{ $labels.job }} wait until it is too late"
+          runbook: RUNBOOK.md#rpcnetmethodneedsslots
       # Adjust the limit to what your callers need. Streams may last for any time.
       - alert: RpcnetCallsAreSlow
         expr: >

@@ -58,6 +58,8 @@ tests:
         values: 0+1x60
       - series: 'rpcnet_server_overdue_seconds{job="stock", instance="a", rpc_method="Stock.reserve"}'
         values: 0+30x60
+      - series: 'rpcnet_server_needs_slots{job="stock", instance="a", rpc_method="Stock.reserve"}'
+        values: 1x60
     promql_expr_test:
       - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
         eval_time: 20m
@@ -65,6 +67,7 @@ tests:
           - { labels: '{alertname="RpcnetOutgoingCallsFail", job="shop"}', value: 1 }
           - { labels: '{alertname="RpcnetCallersAreIncompatible", job="stock"}', value: 1 }
           - { labels: '{alertname="RpcnetHandlersHang", job="stock"}', value: 1 }
+          - { labels: '{alertname="RpcnetMethodNeedsSlots", job="stock"}', value: 1 }
 
   - name: slow calls
     interval: 30s

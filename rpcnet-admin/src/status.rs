@@ -64,6 +64,7 @@ fn method(method: &MethodActivity) -> Value {
         "calls": method.calls_in_flight,
         "oldest_seconds": method.oldest.map(|age| age.as_secs_f64()),
         "overdue_seconds": method.overdue.map(|time| time.as_secs_f64()),
+        "needs_slots": method.needs_slots,
         "waiting": waiting.collect::<serde_json::Map<_, _>>(),
         "errors": method.errors.iter().map(error).collect::<Vec<_>>(),
     })

@@ -143,6 +143,7 @@ mod sys;
 mod target;
 mod tensor;
 mod timing;
+mod waiting;
 
 pub use call::{CallError, CallResult, Context, HandlerError, Metadata, PeerIdentity, Streaming, User};
 #[cfg(not(browser))]

@@ -35,10 +35,13 @@ function isBroken(connection) {
 
 // Returns a sentence for each problem that readiness does not show.
 function problemsOf({ servers, outgoing }) {
-  const hung = servers.flatMap(server => server.methods).filter(method => method.overdue_seconds);
+  const methods = servers.flatMap(server => server.methods);
+  const hung = methods.filter(method => method.overdue_seconds);
+  const wasteful = methods.filter(method => method.needs_slots);
   const down = outgoing.filter(connection => connection.state === "disconnected");
   return [
     ...hung.map(method => `${method.name} hangs: a handler is ${format.duration(method.overdue_seconds)} overdue.`),
+    ...wasteful.map(method => `${method.name} needs slots: its handlers wait until it is too late.`),
     ...down.slice(0, 3).map(connection => `No connection to ${connection.target}: ${connection.last_error.kind}.`),
   ];
 }

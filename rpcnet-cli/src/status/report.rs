@@ -48,6 +48,9 @@ struct Method {
     calls: u64,
     oldest_seconds: Option<f64>,
     overdue_seconds: Option<f64>,
+    /// Earlier servers do not report it.
+    #[serde(default)]
+    needs_slots: bool,
     waiting: BTreeMap<String, u64>,
     errors: Vec<Failures>,
 }
@@ -124,6 +127,9 @@ impl fmt::Display for Server {
             [method.name.clone(), method.calls.to_string(), oldest, overdue, Vec::from_iter(waiting).join(", ")]
         });
         table(f, ["METHOD", "IN FLIGHT", "OLDEST", "OVERDUE", "WAITING FOR"], calls)?;
+        let wasteful = self.methods.iter().filter(|method| method.needs_slots);
+        let advice = || "add slots: its handlers wait until it is too late".to_owned();
+        table(f, ["METHOD", "ADVICE"], wasteful.map(|method| [method.name.clone(), advice()]))?;
         let errors = self.methods.iter().flat_map(|method| {
             method.errors.iter().map(|error| {
                 let kind = error.class.as_ref().unwrap_or(&error.kind).clone();

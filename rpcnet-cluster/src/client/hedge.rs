@@ -120,7 +120,8 @@ pub(super) async fn call<'a>(
         attempts.state.reset_skipped_except(&first.worker);
         if is_overdue && found_busy_worker {
             // While other calls wait, only a call in their line gets a permit.
-            let waited = unless_ready(channel.wait_in_line(attempts, &Waiter::unary(call)), &mut sent).await;
+            let waited =
+                unless_ready(channel.wait_in_line(attempts, &Waiter::unary(call).with_alternative()), &mut sent).await;
             match waited {
                 Err(answer) => return (None, attempt.finish(answer, IDEMPOTENT)),
                 Ok(_) if attempts.next.is_some() => continue,

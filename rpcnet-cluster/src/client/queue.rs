@@ -160,6 +160,7 @@ impl ClusterChannel {
         let Some(Preference { workers, until }) = preference else {
             return self.wait_for_accepted(attempts, waiter).await;
         };
+        let waiter = &waiter.with_alternative();
         let mut preferred = std::pin::pin!(self.wait_for(Some(workers), attempts, waiter));
         if let Ok(found) = timeout_at(until, &mut preferred).await {
             return found;

@@ -256,6 +256,12 @@ impl Hasher for IdHasher {
     }
 }
 
+/// Returns whether the method with this full name belongs to the health service. Limits let its calls pass, because a
+/// failed probe would restart or remove a server that is only busy.
+pub(crate) fn is_probe(full_name: &str) -> bool {
+    full_name.starts_with("rpcnet.Health.")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -61,7 +61,7 @@ pub use handler_error::{ErrorMessage, HandlerError};
 pub(crate) use message_counts::{CountedMessages, MessageCounts};
 pub use metadata::{CapturedMetadata, Metadata};
 pub use method::{Method, MethodKind, ServiceDescriptor};
-pub(crate) use method::{MethodMap, method_id};
+pub(crate) use method::{MethodMap, is_probe, method_id};
 pub use outcome::{CallError, CallResult, MethodResult};
 pub(crate) use outgoing::Encode;
 pub use outgoing::{AnyRequest, Raw, StreamingCall, UnaryCall};

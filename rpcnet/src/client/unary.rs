@@ -115,7 +115,7 @@ async fn send<'a>(
     request: AnyRequest<'_>,
     now: Option<Instant>,
 ) -> Result<ResponseFuture<'a>, RpcError> {
-    let mut admitted = None;
+    let (mut admitted, mut stopwatch) = (None, None);
     let (permit, now) = if connection.has_slots_for(call.method_id) {
         call.timeline.enter(Phase::Permit);
         let measured = &mut *request;
@@ -125,14 +125,18 @@ async fn send<'a>(
     } else if let Some(permit) = connection.try_acquire() {
         (permit, now)
     } else {
-        // A `Queue` would let the methods take turns. Programs rely on the order of their calls.
         call.timeline.enter(Phase::Permit);
-        (connection.acquire(call.deadline).await?, None)
+        let permit;
+        (permit, stopwatch) = Box::pin(connection.acquire_measured(call)).await?;
+        (permit, None)
     };
     let now = now.unwrap_or_else(|| call.timeline.enter(Phase::Response));
     let mut sent = connection.send(permit, call, request, now, None).await;
     if let (Some(admitted), Ok(sent)) = (admitted, &mut sent) {
         admitted.keep_for(sent);
+    }
+    if let (Some(stopwatch), Ok(sent)) = (stopwatch, &mut sent) {
+        sent.measure(stopwatch);
     }
     sent
 }

@@ -7,41 +7,38 @@
 //! waits for a worker. A blocked thread needs no core, and may be waiting for the next handler. While handlers wait,
 //! one of them therefore asks the system which threads are blocked, and raises the limit for these. All
 //! polls also count towards the runtime's [spare threads](super::spare_threads).
+//!
+//! A blocked thread cannot be cancelled, and a lock serves it even if its call has expired. So while the polls of expired
+//! calls keep returning, a [`LearnedLimit`] bounds the blocked threads.
 
-use std::{
-    collections::HashMap,
-    convert::Infallible,
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use futures::FutureExt;
 use parking_lot::Mutex;
 use tokio::{
     runtime::Handle,
-    sync::{Mutex as AsyncMutex, OwnedSemaphorePermit, Semaphore},
+    sync::Mutex as AsyncMutex,
     time::{Instant, sleep, sleep_until},
 };
 
 use super::{
-    backlog::{Backlog, TimeLimit},
+    learned_limit::LearnedLimit,
     spare_threads::{MethodThreads, POLLS_MAX, Stage, ThreadPermit},
+    waste::Ending,
 };
 use crate::{
-    limits::{STARTS_PER_THREAD, Share},
+    limits::Share,
     sys::{SCHEDULING_DELAY_MAX, SystemThread},
     target::PeerKey,
+    waiting::{Applicant, Caution, Semaphore, Ticket},
 };
 
-/// The cores for one kind of computation. The semaphores are never closed.
+/// The cores for one kind of computation.
 pub(super) struct Cores {
     workers: usize,
-    /// The places of each peer in the queue. They are few, so that other peers get their turn.
-    places: Mutex<HashMap<(PeerKey, Stage), Weak<Semaphore>>>,
     spare_threads: MethodThreads,
-    /// One permit for each further poll that may begin.
-    queue: Arc<Semaphore>,
-    backlog: Backlog,
+    /// One permit for each poll. Peers take turns, and so do the handlers that start and those that continue.
+    queue: Arc<Semaphore<Line>>,
     polls: Mutex<Polls>,
     /// The time of the next check for blocked threads. Locked by the waiter that makes it.
     next_check: AsyncMutex<Instant>,
@@ -49,25 +46,28 @@ pub(super) struct Cores {
     oldest: AsyncMutex<()>,
 }
 
+type Line = (Option<PeerKey>, Stage);
+
 /// The polls in progress.
 struct Polls {
     threads: Vec<SystemThread>,
     /// The number of `threads` that were blocked at the last check, and may still be.
     blocked: usize,
-    /// The number of permits of the queue that exist.
-    permits: usize,
-    /// The number of permits that should exist.
+    /// The number of polls for which there are cores.
     limit: usize,
+    in_time: LearnedLimit,
 }
 
 /// The permission for one poll.
 pub(super) struct Core {
     cores: Arc<Cores>,
     /// `None` for an overdue handler.
-    permit: Option<OwnedSemaphorePermit>,
+    _permit: Option<Ticket<Line>>,
     _thread_permit: ThreadPermit,
-    /// The thread of the poll, once it has begun.
-    thread: Option<SystemThread>,
+    /// The arrival and the deadline of a call that starts with this poll.
+    lifetime: Option<(Instant, Instant)>,
+    /// The thread of the poll and its start, once it has begun.
+    poll: Option<(SystemThread, Instant)>,
 }
 
 impl Cores {
@@ -76,11 +76,14 @@ impl Cores {
         let workers = runtime.metrics().num_workers();
         Arc::new(Self {
             workers,
-            places: Mutex::default(),
             spare_threads: MethodThreads::new(runtime),
-            queue: Arc::new(Semaphore::new(workers)),
-            backlog: Backlog::default(),
-            polls: Mutex::new(Polls { threads: Vec::new(), blocked: 0, permits: workers, limit: workers }),
+            queue: Arc::new(Semaphore::new(workers, Caution::InOverload, Duration::ZERO)),
+            polls: Mutex::new(Polls {
+                threads: Vec::new(),
+                blocked: 0,
+                limit: workers,
+                in_time: LearnedLimit::new(MEMORY),
+            }),
             next_check: AsyncMutex::new(Instant::now()),
             oldest: AsyncMutex::new(()),
         })
@@ -88,26 +91,22 @@ impl Cores {
 
     /// Waits for as long as a new computation would.
     pub(super) async fn wait_until_free(self: &Arc<Self>) {
-        self.wait_in_queue(Stage::Starting).await;
+        self.wait_in_queue((None, Stage::Starting), Applicant::patient()).await;
     }
 
-    /// Waits for a core for the caller of `share`. `limit` is that of a call which has not started.
+    /// Waits for a core for the caller of `share`.
     pub(super) fn acquire(
         self: &Arc<Self>,
         share: &Share,
         stage: Stage,
-        limit: Option<TimeLimit>,
+        applicant: Applicant,
     ) -> impl Future<Output = Core> + use<> {
-        let places = self.places_of(share.link.peer_key(), stage);
+        let line = (Some(share.link.peer_key()), stage);
         let cores = Arc::clone(self);
         async move {
-            let in_turn = || async {
-                let _place = places.acquire().await;
-                cores.wait_in_queue(stage).await
-            };
             tokio::select! {
                 biased;
-                core = cores.backlog.wait(limit, in_turn) => core,
+                core = cores.wait_in_queue(line, applicant) => core,
                 core = cores.overdue(), if stage == Stage::Continuing => core,
             }
         }
@@ -118,39 +117,27 @@ impl Cores {
         self.spare_threads.acquire(stage).await
     }
 
-    fn places_of(&self, peer: PeerKey, stage: Stage) -> Arc<Semaphore> {
-        let mut all = self.places.lock();
-        if let Some(places) = all.get(&(peer, stage)).and_then(Weak::upgrade) {
-            return places;
-        }
-        if all.len() == all.capacity() {
-            all.retain(|_, places| places.strong_count() > 0);
-        }
-        let places = Arc::new(Semaphore::new(STARTS_PER_THREAD * self.workers));
-        all.insert((peer, stage), Arc::downgrade(&places));
-        places
-    }
-
     /// Waits for a core and a thread. Usually, neither is held during the wait for the other one: threads are shared
     /// with other methods, and cores with the handlers that continue.
-    async fn wait_in_queue(self: &Arc<Self>, stage: Stage) -> Core {
-        let mut permit = self.wait_for_core().await;
+    async fn wait_in_queue(self: &Arc<Self>, line @ (_, stage): Line, applicant: Applicant) -> Core {
+        let lifetime = applicant.ends_by.map(|deadline| (applicant.rank.since, deadline));
+        let mut permit = self.wait_for_core(line, applicant.clone()).await;
         let thread_permit = match self.acquire_thread(stage).now_or_never() {
             Some(thread_permit) => thread_permit,
             None => {
                 drop(permit);
                 let thread_permit = self.acquire_thread(stage).await;
-                permit = self.wait_for_core().await;
+                permit = self.wait_for_core(line, applicant).await;
                 thread_permit
             }
         };
-        Core { cores: Arc::clone(self), permit, _thread_permit: thread_permit, thread: None }
+        Core { cores: Arc::clone(self), _permit: Some(permit), _thread_permit: thread_permit, lifetime, poll: None }
     }
 
-    async fn wait_for_core(&self) -> Option<OwnedSemaphorePermit> {
+    async fn wait_for_core(&self, line: Line, applicant: Applicant) -> Ticket<Line> {
         tokio::select! {
             biased;
-            permit = Arc::clone(&self.queue).acquire_owned() => permit.ok(),
+            permit = self.queue.acquire(line, applicant) => permit,
             never = self.watch_threads() => match never {},
         }
     }
@@ -163,7 +150,7 @@ impl Cores {
         let computing = self.polls.lock().computing().max(self.workers);
         sleep(SCHEDULING_DELAY_MAX * computing as u32).await;
         let thread_permit = self.spare_threads.acquire_overdue().await;
-        Core { cores: Arc::clone(self), permit: None, _thread_permit: thread_permit, thread: None }
+        Core { cores: Arc::clone(self), _permit: None, _thread_permit: thread_permit, lifetime: None, poll: None }
     }
 
     /// Keeps the limit up to date.
@@ -187,14 +174,8 @@ impl Cores {
         self.apply_limit(&mut polls);
     }
 
-    /// Adds permits to the queue, or removes unused ones.
     fn apply_limit(&self, polls: &mut Polls) {
-        if polls.permits < polls.limit {
-            self.queue.add_permits(polls.limit - polls.permits);
-            polls.permits = polls.limit;
-        } else {
-            polls.permits -= self.queue.forget_permits(polls.permits - polls.limit);
-        }
+        self.queue.set_limit(polls.limit.min(polls.in_time.at(Instant::now())).max(self.workers));
     }
 }
 
@@ -209,7 +190,7 @@ impl Core {
         Arc::clone(&self.cores).spare_threads.run(|| {
             let thread = SystemThread::current();
             self.cores.polls.lock().threads.push(thread);
-            self.thread = Some(thread);
+            self.poll = Some((thread, Instant::now()));
             work()
         })
     }
@@ -218,19 +199,29 @@ impl Core {
 impl Drop for Core {
     fn drop(&mut self) {
         let mut polls = self.cores.polls.lock();
-        if let Some(position) = polls.threads.iter().position(|thread| Some(*thread) == self.thread) {
-            polls.threads.swap_remove(position);
+        if let Some((thread, began_at)) = self.poll {
+            if let Some((arrival, deadline)) = self.lifetime.filter(|_| polls.blocked > 0) {
+                let (now, time, running) = (Instant::now(), deadline - arrival, self.cores.queue.used());
+                let ending = match now - began_at {
+                    took if now <= deadline => Ending::InTime { took, time: Some(time) },
+                    took if took > time / 2 => Ending::TooLate { time },
+                    _ => Ending::Other,
+                };
+                polls.in_time.record(ending, running, now);
+            }
+            if let Some(position) = polls.threads.iter().position(|other| *other == thread) {
+                polls.threads.swap_remove(position);
+            }
         }
         // Without waiters there are no checks, so the limit also falls as the polls end.
         polls.blocked = polls.blocked.min(polls.threads.len());
         polls.limit = polls.limit.min(self.cores.workers + GROWTH * polls.blocked);
         self.cores.apply_limit(&mut polls);
-        if let Some(surplus) = self.permit.take_if(|_| polls.permits > polls.limit) {
-            surplus.forget();
-            polls.permits -= 1;
-        }
     }
 }
+
+/// The limit of blocked threads lapses after one timeout in which no poll has returned at it, as in a stall.
+const MEMORY: u32 = 1;
 
 /// How often the threads are checked while handlers wait. A check takes three system calls for each thread.
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);

@@ -20,6 +20,7 @@ use crate::{
     proto::Compression,
     reflection::internal::Registry,
     sys::PerThread,
+    waiting::Applicant,
 };
 
 /// The services and limits of a server.
@@ -91,7 +92,7 @@ impl Host {
     /// Compresses or decompresses a large message, which can take milliseconds. Must run on the application runtime.
     pub(crate) async fn run_compression<T>(&self, share: &Share, work: impl FnOnce() -> T) -> T {
         match &self.compression_cores {
-            Some(cores) => Box::pin(cores.acquire(share, Stage::Starting, None)).await.run(work),
+            Some(cores) => Box::pin(cores.acquire(share, Stage::Starting, Applicant::patient())).await.run(work),
             None => work(),
         }
     }

@@ -9,7 +9,6 @@
 //! 4. In that task, a [`ReplyFuture`] waits for a slot, a core and memory, and runs the handler until the call ends.
 
 mod admission;
-mod backlog;
 mod call_login;
 mod computing;
 mod dispatcher;
@@ -17,6 +16,8 @@ mod errors;
 mod forwarding;
 mod host;
 mod inherited;
+mod learned_limit;
+mod learned_slots;
 mod local;
 mod login;
 mod message_bytes;
@@ -30,13 +31,14 @@ mod start;
 mod streaming_handler;
 mod tasks;
 mod thread_budget;
+mod waste;
 
 use std::sync::{
     Arc,
     atomic::{AtomicU64, Ordering},
 };
 
-use tokio::{runtime::Handle, sync::Semaphore};
+use tokio::runtime::Handle;
 
 pub(crate) use admission::{AdmittedCall, Arrival, CallRequest, DECODING_PAUSE, count_late_refusal, no_memory};
 pub use errors::ErrorCount;
@@ -50,7 +52,10 @@ pub(crate) use router::{MethodRoute, Router};
 pub(crate) use start::{Begun, Starter};
 pub(crate) use streaming_handler::QUEUE_BYTES_MAX;
 
-use crate::{call::Origin, config::InlineHandlers, limits::Share, reflection::internal::CallerUsage, slots::Holder};
+use crate::{
+    call::Origin, config::InlineHandlers, limits::Share, reflection::internal::CallerUsage, slots::Holder,
+    waiting::Semaphore,
+};
 
 /// Admits and starts the calls of one caller.
 pub(crate) struct Gate {
@@ -75,7 +80,7 @@ struct CallerLimits {
     /// The runtime on which the calls arrive.
     io: Handle,
     /// The permits for the caller's handlers that wait in the queue of the application runtime for their first poll.
-    starts: Arc<Semaphore>,
+    starts: Arc<Semaphore<u64>>,
     usage: CallerUsage,
 }
 

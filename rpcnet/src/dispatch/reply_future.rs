@@ -17,7 +17,6 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::{
     MethodRoute,
-    backlog::TimeLimit,
     call_login::{CallLogin, Denial},
     computing::Core,
     count_late_refusal,
@@ -26,6 +25,7 @@ use super::{
     pauses::without_pauses,
     response_memory::{Responding, ResponseMemory},
     spare_threads::{Stage, ThreadPermit},
+    waste::{Ending, Polls},
 };
 use crate::{
     Context, MethodKind,
@@ -36,6 +36,7 @@ use crate::{
     slots::{SlotUse, StreamCall},
     sys::detect_block_in_place,
     timing::log_limit::LogLimit,
+    waiting::{Applicant, Rank, Ticket},
 };
 
 /// The future of a call's reply. It completes when the handler completes or panics, the caller cancels, or the deadline
@@ -49,9 +50,9 @@ pub(crate) struct ReplyFuture {
     queued_at: Instant,
     /// Whether the deadline is that of the server's limit, instead of the caller's.
     is_capped: bool,
-    /// When the handler was first polled. If a call ends earlier, its status tells the caller that the handler never
+    /// `None` until the handler is polled. If a call ends earlier, its status tells the caller that the handler never
     /// ran.
-    started_at: Option<Instant>,
+    polls: Option<Polls>,
     /// The timer for the deadline. It is created when the handler is first pending, because most handlers never need
     /// it.
     timer: Option<Pin<Box<Sleep>>>,
@@ -59,6 +60,8 @@ pub(crate) struct ReplyFuture {
     place: Option<MaybeDone<BoxFuture<'static, Place>>>,
     /// The call's slot in the pool of its method, if that has one.
     pool_slot: Option<SlotUse>,
+    /// The call's learned slot, or the wait for it.
+    learned_slot: Option<Box<MaybeDone<BoxFuture<'static, Ticket<()>>>>>,
     /// `None` unless the call is that of a resumable stream with a slot.
     stream: Option<Arc<StreamCall>>,
     login: Option<Box<CallLogin>>,
@@ -69,7 +72,7 @@ pub(crate) struct ReplyFuture {
 
 /// The permission for a poll that may take long.
 enum Place {
-    Core(Core),
+    Core(Box<Core>),
     /// The poll runs on a worker, and is expected to call `block_in_place` itself.
     Worker {
         _thread: ThreadPermit,
@@ -96,10 +99,11 @@ impl ReplyFuture {
             share,
             queued_at,
             is_capped: false,
-            started_at: None,
+            polls: None,
             timer: None,
             place: None,
             pool_slot: None,
+            learned_slot: None,
             stream: None,
             login: None,
             memory: ResponseMemory::default(),
@@ -114,7 +118,7 @@ impl ReplyFuture {
 
     /// Records that the handler was polled as soon as its call arrived.
     pub(super) fn after_first_poll(mut self) -> Self {
-        self.started_at = Some(self.queued_at);
+        self.polls = Some(Polls::new(self.queued_at));
         self.context.start();
         self.set_wait(Wait::Handler);
         self
@@ -138,7 +142,7 @@ impl ReplyFuture {
         if !has_login {
             Wait::Authentication
         } else if self.poll_ready(cx).is_pending() {
-            if matches!(self.pool_slot, Some(SlotUse::Waiting(_))) { Wait::Slot } else { Wait::Thread }
+            if self.waits_for_slot() { Wait::Slot } else { Wait::Thread }
         } else if self.poll_memory(cx).is_pending() {
             Wait::Memory
         } else {
@@ -192,7 +196,12 @@ impl ReplyFuture {
     fn can_stop(&self) -> bool {
         // A logout cancels the calls of a connection, and none of their handlers may start afterwards.
         let depends_on_login = || !self.has_started() && (self.login.is_some() || self.context.user_id().is_some());
-        self.route.cancellable || matches!(self.pool_slot, Some(SlotUse::Waiting(_))) || depends_on_login()
+        self.route.cancellable || self.waits_for_slot() || depends_on_login()
+    }
+
+    fn waits_for_slot(&self) -> bool {
+        matches!(self.pool_slot, Some(SlotUse::Waiting(_)))
+            || matches!(self.learned_slot.as_deref(), Some(MaybeDone::Future(_)))
     }
 
     /// Passes the handler's reply through `work`, whose time counts as that of the handler.
@@ -202,13 +211,13 @@ impl ReplyFuture {
     }
 
     pub(crate) fn has_started(&self) -> bool {
-        self.started_at.is_some()
+        self.polls.is_some()
     }
 
-    /// Returns the time limit of a call that has not started, and has a deadline.
-    pub(super) fn time_limit(&self) -> Option<TimeLimit> {
-        let deadline = self.context.deadline_instant().filter(|_| !self.has_started())?;
-        Some(TimeLimit { queued_at: self.queued_at, deadline })
+    /// Describes the call for a queue. A handler that has started is never too late, because others may wait for it.
+    pub(super) fn applicant(&self, priority: i16) -> Applicant {
+        let ends_by = self.context.deadline_instant().filter(|_| !self.has_started());
+        Applicant { rank: Rank::new(priority, self.queued_at), ends_by, duration: Arc::clone(&self.route.duration) }
     }
 
     pub(crate) fn context(&self) -> &Context {
@@ -242,7 +251,7 @@ impl ReplyFuture {
         let Some(share) = &self.share else { return Poll::Ready(()) };
         let call = Responding { share, size: &self.route.response_size, context: &self.context };
         let polled = match self.route.kind {
-            MethodKind::Unary if self.started_at.is_none() => {
+            MethodKind::Unary if self.polls.is_none() => {
                 if self.route.workers.is_some() {
                     // The first poll sends the request, and the worker's announcement must wake this task.
                     self.context.poll_announcement(cx);
@@ -269,13 +278,49 @@ impl ReplyFuture {
         self.memory.take()
     }
 
-    /// Lets the later calls of the method expect a response like this one.
-    fn record_response(&self, share: &Share, reply: &Reply) {
-        let Some(started_at) = self.started_at.filter(|_| self.route.kind == MethodKind::Unary) else { return };
+    /// Tells the queue for slots if a unary call has ended before its handler.
+    fn report_loss(&self, reply: &Reply) {
+        let is_lost = matches!(reply.status, Status::DeadlineExceeded | Status::Cancelled);
+        let Some(polls) = self.polls.as_ref().filter(|_| is_lost && self.route.kind == MethodKind::Unary) else {
+            return;
+        };
+        let feedback = match self.learned_slot.as_deref() {
+            Some(MaybeDone::Done(ticket)) => ticket.feedback.as_ref(),
+            _ => self.pool_slot.as_ref().and_then(SlotUse::feedback),
+        };
+        if let Some(feedback) = feedback {
+            feedback.on_stopped(polls.first_at);
+        }
+    }
+
+    /// Lets the later calls of the method learn from a handler that has ended with `reply`.
+    fn record_end(&self, share: &Share, reply: &Reply) {
+        let (Some(polls), route) = (&self.polls, &*self.route) else { return };
+        let has_returned = reply.is_from_handler();
+        if route.has_slots() || route.offload.computes() {
+            let took = polls.first_at.elapsed();
+            if has_returned { route.duration.record(took) } else { route.duration.record_stopped(took) }
+        }
+        if route.kind != MethodKind::Unary {
+            return;
+        }
         // A call that was stopped says nothing about the size of responses.
-        if reply.is_from_handler() {
-            share.record_response(&self.route.response_size, reply.message.as_slice().len());
-            ResponseMemory::on_response(&self.route.response_size, || started_at.elapsed() < PROMPT_RESPONSE);
+        if has_returned {
+            share.record_response(&route.response_size, reply.message.as_slice().len());
+            ResponseMemory::on_response(&route.response_size, || polls.first_at.elapsed() < PROMPT_RESPONSE);
+        }
+        let ending = match reply.status {
+            Status::DeadlineExceeded | Status::Cancelled => polls.stopped(self.queued_at, Instant::now()),
+            Status::Ok => {
+                let time = self.context.deadline_instant().map(|deadline| deadline - self.queued_at);
+                Ending::InTime { took: polls.span(), time }
+            }
+            _ => Ending::Other,
+        };
+        match route.learned_slots.get() {
+            Some(slots) => slots.record(ending),
+            None if route.pool.get().is_none() && route.workers.is_none() => route.advice.record(route.name, ending),
+            None => {}
         }
     }
 
@@ -283,6 +328,16 @@ impl ReplyFuture {
     fn poll_ready(&mut self, cx: &mut task::Context<'_>) -> Poll<()> {
         if let Some(slot) = &mut self.pool_slot {
             ready!(slot.poll(&self.context, cx));
+        }
+        if let Some(slots) = self.route.learned_slots.get() {
+            let priority = || self.context.metadata().priority().map_or(0, i16::from);
+            let mut slot = self
+                .learned_slot
+                .take()
+                .unwrap_or_else(|| Box::new(maybe_done(slots.acquire(self.applicant(priority())).boxed())));
+            let polled = slot.poll_unpin(cx);
+            self.learned_slot = Some(slot);
+            ready!(polled);
         }
         let computes = self.route.offload.computes();
         let may_block = !self.has_started() && self.route.offload.has_blocked();
@@ -292,15 +347,16 @@ impl ReplyFuture {
             return Poll::Ready(());
         };
         let stage = if self.has_started() { Stage::Continuing } else { Stage::Starting };
-        let limit = self.time_limit();
-        let place = self.place.get_or_insert_with(|| {
+        let place = self.place.take().unwrap_or_else(|| {
             if computes {
-                return maybe_done(cores.acquire(share, stage, limit).map(Place::Core).boxed());
+                return maybe_done(
+                    cores.acquire(share, stage, self.applicant(0)).map(|core| Place::Core(Box::new(core))).boxed(),
+                );
             }
             let cores = Arc::clone(cores);
             maybe_done(async move { Place::Worker { _thread: cores.acquire_thread(stage).await } }.boxed())
         });
-        Pin::new(place).poll(cx)
+        Pin::new(self.place.insert(place)).poll(cx)
     }
 
     /// Polls the handler of a [ready](Self::poll_ready) call in the place that its method needs, and then its deadline.
@@ -344,7 +400,7 @@ impl ReplyFuture {
         if !self.context.start() {
             return Poll::Ready(self.refuse(Status::Expired));
         }
-        self.started_at.get_or_insert(start);
+        self.polls.get_or_insert(Polls::new(start)).record(start);
         let polled = catch_unwind(AssertUnwindSafe(|| self.context.enter(|| handler.as_mut().poll(cx))));
         record(&self.route.offload, start.elapsed());
         polled.unwrap_or_else(|panic| Poll::Ready(self.route.panicked(self.share.as_deref(), &panic_text(&*panic))))
@@ -368,7 +424,7 @@ impl ReplyFuture {
 
     /// Stops the handler because its deadline has passed.
     fn stop_at_deadline(&mut self) -> Reply {
-        let Some(started_at) = self.started_at else { return self.refuse(Status::Expired) };
+        let Some(Polls { first_at: started_at, .. }) = self.polls else { return self.refuse(Status::Expired) };
         let queued = started_at - self.queued_at;
         let report = time_spent::report(queued, started_at, || self.drop_handler());
         Reply::status(Status::DeadlineExceeded, self.name_cap(report))
@@ -413,6 +469,7 @@ impl Future for ReplyFuture {
         {
             stream.keep_slot(pool);
         }
+        self.report_loss(&reply);
         self.pool_slot = None;
         self.watched = None;
         if reply.status != Status::Ok {
@@ -420,8 +477,9 @@ impl Future for ReplyFuture {
         }
         if let Some(share) = &self.share {
             count_late_refusal(share, &reply);
-            self.record_response(share, &reply);
+            self.record_end(share, &reply);
         }
+        self.learned_slot = None;
         Poll::Ready(reply.ending(&self.context))
     }
 }

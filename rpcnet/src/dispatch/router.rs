@@ -12,12 +12,13 @@ use tokio::{runtime::Handle, sync::watch};
 
 use super::{
     Exemption,
-    backlog::Backlog,
     computing::Cores,
     dispatcher::{Dispatch, dispatcher, raw_dispatcher, raw_streaming_dispatcher},
     errors::Errors,
     inherited::{Collector, Inherited},
+    learned_slots::LearnedSlots,
     offload::OffloadPolicy,
+    waste::SlotAdvice,
 };
 use crate::{
     ErrorKind, Executed, Method, MethodKind, RpcError, Service, ServiceDescriptor, Streaming,
@@ -29,6 +30,7 @@ use crate::{
     reflection::internal::Schema,
     service::Workers,
     slots::Pool,
+    waiting::Estimate,
 };
 
 /// All methods of a server.
@@ -68,14 +70,19 @@ pub(crate) struct MethodRoute {
     pub(crate) workers: Option<Workers>,
     /// Decides where the handler runs.
     pub(crate) offload: OffloadPolicy,
-    /// The state of the calls that wait for their turn to become a task.
-    pub(super) unspawned: Backlog,
+    /// The duration of the handlers that wait for slots or cores.
+    pub(super) duration: Arc<Estimate>,
+    /// The time until the response, for the calls that have waited for their turn to become a task.
+    pub(super) duration_as_task: Arc<Estimate>,
     /// The cores for long polls. Empty unless the connections run on the runtime of the handlers.
     ///
     /// Each method has its own, so that a slow one does not delay the first calls of others.
     pub(super) cores: OnceLock<Arc<Cores>>,
     /// The slots of which each call needs one. Empty if the calls are not limited.
     pub(crate) pool: OnceLock<Arc<Pool>>,
+    /// The alternative to `pool` for a user who does not know the number.
+    pub(super) learned_slots: OnceLock<Arc<LearnedSlots>>,
+    pub(crate) advice: SlotAdvice,
     pub(crate) response_size: Arc<ResponseSize>,
     /// The number of calls that were refused before the interceptors saw them.
     pub(crate) refused: AtomicU64,
@@ -111,11 +118,19 @@ impl MethodRoute {
             refused: AtomicU64::new(0),
             errors: Errors::default(),
             offload: OffloadPolicy::default(),
-            unspawned: Backlog::default(),
+            duration: Arc::default(),
+            duration_as_task: Arc::default(),
             cores: OnceLock::new(),
             pool: OnceLock::new(),
+            learned_slots: OnceLock::new(),
+            advice: SlotAdvice::default(),
             exemption: OnceLock::new(),
         }
+    }
+
+    #[inline]
+    pub(super) fn has_slots(&self) -> bool {
+        self.pool.get().is_some() || self.learned_slots.get().is_some()
     }
 
     /// Returns whether `name` is that of the method or of its service.
@@ -224,18 +239,10 @@ impl Router {
         if !(1..=SLOTS_MAX).contains(&size) {
             return invalid(format!("their number must be from 1 to {SLOTS_MAX}, but is {size}"));
         }
-        if names.is_empty() {
-            return invalid("name at least one service or method".to_owned());
-        }
-        if let Some(name) = names.iter().find(|name| !self.routes.values().any(|route| route.is_named(name))) {
-            return invalid(format!("the server has no `{name}`; write `Service` or `Service.method`"));
-        }
-        let routes = self.routes.values().filter(|route| names.iter().any(|name| route.is_named(name)));
-        let pool = Arc::new(Pool::new(size as u32, routes.clone().map(|route| route.id).collect(), stuck_after));
+        let routes = self.routes_for_slots(names)?;
+        let pool = Arc::new(Pool::new(size as u32, routes.iter().map(|route| route.id).collect(), stuck_after));
         for route in routes {
-            if route.pool.set(Arc::clone(&pool)).is_err() {
-                return invalid(format!("`{}` is in two pools; name it in only one", route.name));
-            }
+            route.pool.get_or_init(|| Arc::clone(&pool));
         }
         self.pools.push(pool);
         let methods = self.routes.values().filter(|route| route.pool.get().is_some()).count();
@@ -243,6 +250,37 @@ impl Router {
             return invalid(format!("there can be {POOLS_MAX} pools with {POOLED_METHODS_MAX} methods in total"));
         }
         Ok(())
+    }
+
+    /// Lets the unary methods with these names, or of services with these names, share a learned number of slots.
+    pub(crate) fn add_learned_slots(&self, names: &[String]) -> Result<(), RpcError> {
+        let mut routes = self.routes_for_slots(names)?;
+        routes.retain(|route| route.kind == MethodKind::Unary);
+        if let Some(name) = names.iter().find(|name| !routes.iter().any(|route| route.is_named(name))) {
+            let problem = format!("only unary calls can have learned slots; give `{name}` a number with `slots`");
+            return Err(misconfigured(format!("invalid slots: {problem}")));
+        }
+        let slots = Arc::new(LearnedSlots::new());
+        for route in routes {
+            route.learned_slots.get_or_init(|| Arc::clone(&slots));
+        }
+        Ok(())
+    }
+
+    /// Returns the methods with these names, or of services with these names. They must not have slots yet.
+    fn routes_for_slots(&self, names: &[String]) -> Result<Vec<&Arc<MethodRoute>>, RpcError> {
+        let invalid = |problem: String| Err(misconfigured(format!("invalid slots: {problem}")));
+        if names.is_empty() {
+            return invalid("name at least one service or method".to_owned());
+        }
+        if let Some(name) = names.iter().find(|name| !self.routes.values().any(|route| route.is_named(name))) {
+            return invalid(format!("the server has no `{name}`; write `Service` or `Service.method`"));
+        }
+        let routes = Vec::from_iter(self.routes.values().filter(|route| names.iter().any(|name| route.is_named(name))));
+        match routes.iter().find(|route| route.has_slots()) {
+            Some(route) => invalid(format!("`{}` is in two pools; name it in only one", route.name)),
+            None => Ok(routes),
+        }
     }
 
     /// Lets callers without a user call the method or the service with this name.

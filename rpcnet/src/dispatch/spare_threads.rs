@@ -28,7 +28,7 @@ struct SpareThreads {
 }
 
 /// The progress of the work that needs a thread.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stage {
     Starting,
     /// The handler has been polled, so it may hold something that others need.

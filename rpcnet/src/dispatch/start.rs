@@ -154,15 +154,16 @@ impl Gate {
         let context = call.context();
         let Some(pool) = route.pool.get() else { return call };
         let priority = priority.or_else(|| context.metadata().priority().map(i16::from)).unwrap_or(0);
+        let applicant = call.applicant(priority);
         if !route.has_tickets {
             let use_slot = if is_checking { SlotUse::later } else { SlotUse::new };
-            let slot = use_slot(pool, self.holder, priority);
+            let slot = use_slot(pool, self.holder, applicant);
             return call.with_slot(slot, None);
         }
         let stream = StreamCall::new(route.id, context);
         let joins_later = is_checking || ticket_in(context.metadata()).is_some();
         let use_slot = if joins_later { StreamCall::resume } else { StreamCall::begin };
-        let slot = use_slot(Arc::clone(&stream), Arc::clone(pool), self.holder, priority, context.clone());
+        let slot = use_slot(Arc::clone(&stream), Arc::clone(pool), self.holder, applicant, context.clone());
         call.with_slot(slot, Some(stream))
     }
 
@@ -180,7 +181,7 @@ impl Gate {
             0 => false,
             bytes => bytes > LANE_MESSAGE_BYTES_MAX || share.is_contended(),
         };
-        let has_to_wait = || route.pool.get().is_some() || self.share().is_some_and(is_large);
+        let has_to_wait = || route.has_slots() || self.share().is_some_and(is_large);
         // Tokio never starts a task whose cooperative budget is used up.
         is_wanted && !has_to_wait() && has_budget_remaining()
     }

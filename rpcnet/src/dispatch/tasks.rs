@@ -8,10 +8,19 @@ use std::{
 };
 
 use futures::{FutureExt, future::lazy};
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::{
+    sync::oneshot,
+    time::{Instant, sleep_until},
+};
 
 use super::{Gate, ReplyFuture};
-use crate::{Context, limits::MemoryReservation, service::Reply, sys::drop_after_ready_tasks};
+use crate::{
+    Context,
+    limits::MemoryReservation,
+    service::Reply,
+    sys::drop_after_ready_tasks,
+    waiting::{Applicant, Stopwatch, Ticket},
+};
 
 impl Gate {
     /// Spawns the future that `run` makes of a call.
@@ -28,7 +37,7 @@ impl Gate {
             return;
         };
         let shares_runtime = limits.io.id() == self.application.id();
-        let start = move |permit: Option<OwnedSemaphorePermit>, call: F| {
+        let start = move |permit: Option<Ticket<u64>>, call: F| {
             let release = lazy(move |_| match shares_runtime {
                 // A worker checks its sockets when its queue is empty, so the next handlers must not refill it.
                 true => drop_after_ready_tasks(permit),
@@ -36,24 +45,30 @@ impl Gate {
             });
             release.then(|()| call)
         };
-        let starts = Arc::clone(&limits.starts);
-        if let Ok(permit) = Arc::clone(&starts).try_acquire_owned() {
+        if let Some(permit) = limits.starts.try_acquire() {
             self.application.spawn(start(Some(permit), run(call)));
             return;
         }
         let application = self.application.clone();
         let context = call.context().clone();
         let route = Arc::clone(call.route());
-        let time_limit = call.time_limit();
-        let call = run(call);
+        let applicant = Applicant { duration: Arc::clone(&route.duration_as_task), ..call.applicant(0) };
+        let turn = limits.starts.acquire(route.id, applicant);
+        let (call, deadline) = (run(call), context.deadline_instant());
         limits.io.spawn(async move {
             let permit = tokio::select! {
                 biased;
-                permit = route.unspawned.wait(time_limit, || Arc::clone(&starts).acquire_owned()) => permit.ok(),
-                // A cancelled call releases its memory when it is polled, and its handler does not run.
+                permit = turn => Some(permit),
+                // A call that has ended releases its memory when it is polled, and its handler does not run.
                 () = poll_fn(|cx| context.poll_cancelled(cx)), if route.cancellable => None,
+                () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => None,
             };
-            application.spawn(start(permit, call));
+            let stopwatch = permit.is_some().then(|| Stopwatch::start(Some(Arc::clone(&route.duration_as_task)), None));
+            application.spawn(start(permit, call).map(move |()| {
+                if let Some(mut stopwatch) = stopwatch.filter(|_| !context.is_past_deadline()) {
+                    stopwatch.finish();
+                }
+            }));
         });
     }
 

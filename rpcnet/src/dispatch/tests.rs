@@ -72,7 +72,7 @@ async fn cancelled_call_does_not_wait_for_the_handlers_of_its_peer() {
     let server = counter(&Handle::current());
     let gate = gate(&server);
     let starts = gate.share().expect("a connection").starts();
-    let _all = starts.acquire_many(16).await.expect("open");
+    let _all = Vec::from_iter(std::iter::from_fn(|| starts.try_acquire()));
     let mut call = start(&gate);
     call.cancel();
     assert_eq!(call.reply().await.status, Status::CancelledBeforeStart);
@@ -88,7 +88,7 @@ async fn blocked_io_thread_does_not_stall_the_calls_of_its_peer_on_other_threads
         share.starts()
     };
     io_thread.shutdown_background();
-    let _all = blocked.acquire_many(16).await.expect("open");
+    let _all = Vec::from_iter(std::iter::from_fn(|| blocked.try_acquire()));
     let call = start(&Gate::new(&server, &share, Origin::default()));
     assert_eq!(tokio::time::timeout(std::time::Duration::from_secs(1), position(call)).await, Ok(0));
 }

@@ -3,13 +3,14 @@
 use tokio::sync::Semaphore;
 
 use super::{Call, Interceptor, Next, Success};
-use crate::{RpcError, timing::log_limit::LogLimit};
+use crate::{RpcError, call::is_probe, timing::log_limit::LogLimit};
 
 /// Limits the number of concurrent calls, and refuses additional ones with
 /// [`ErrorKind::Overloaded`](crate::ErrorKind::Overloaded). A `ClusterClient` then tries another server.
 ///
 /// Unlike in tower's `ConcurrencyLimit`, calls never wait. A stream counts until it has ended. Share one limit between
-/// services or channels by wrapping it in an [`Arc`](std::sync::Arc).
+/// services or channels by wrapping it in an [`Arc`](std::sync::Arc). Calls of the
+/// [health service](crate::health) pass, and do not count.
 ///
 /// To let surplus calls wait for the first free worker, use [slots](crate::ServerBuilder::slots).
 ///
@@ -40,6 +41,9 @@ impl ConcurrencyLimit {
 
 impl Interceptor for ConcurrencyLimit {
     async fn intercept(&self, call: &mut Call, next: impl Next) -> Result<Success, RpcError> {
+        if is_probe(call.method().full_name()) {
+            return next.run(call).await;
+        }
         let Ok(_permit) = self.permits.try_acquire() else {
             static LOG: LogLimit = LogLimit::new();
             if let Some(suppressed) = LOG.next_line("call refused by `ConcurrencyLimit`") {

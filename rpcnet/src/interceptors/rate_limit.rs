@@ -11,11 +11,11 @@ use std::{
 use parking_lot::Mutex;
 
 use super::{Call, Interceptor, Next, Success};
-use crate::{RpcError, sys::runtime::Instant, timing::log_limit::LogLimit};
+use crate::{RpcError, call::is_probe, sys::runtime::Instant, timing::log_limit::LogLimit};
 
 /// Limits the rate of calls for each caller, and refuses additional ones with
 /// [`ErrorKind::ResourceExhausted`](crate::ErrorKind::ResourceExhausted). Unlike in tower's `RateLimit`, calls never
-/// wait.
+/// wait. Calls of the [health service](crate::health) pass, and do not count.
 ///
 /// ```
 /// use rpcnet::interceptors::{Call, RateLimit};
@@ -61,6 +61,9 @@ where
     T: Hash,
 {
     async fn intercept(&self, call: &mut Call, next: impl Next) -> Result<Success, RpcError> {
+        if is_probe(call.method().full_name()) {
+            return next.run(call).await;
+        }
         let key = self.limits.hasher.hash_one((self.key)(call));
         if let Err(wait) = self.limits.take(key, Instant::now()) {
             static LOG: LogLimit = LogLimit::new();

@@ -13,7 +13,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tokio::{sync::Semaphore, time::Instant};
+use tokio::time::Instant;
 
 use super::{
     RateLimiter, Refusal, ServerLimits,
@@ -27,6 +27,7 @@ use crate::{
     sys::{PerRuntime, SCHEDULING_DELAY_MAX, random::RepeatableMap},
     target::PeerKey,
     timing::log_limit::LogLimit,
+    waiting::Semaphore,
 };
 
 /// A quantity that is counted for the server, for each peer and for each connection.
@@ -94,7 +95,7 @@ pub(super) struct Account {
     pub(super) used: Counters,
     /// Permits for handlers that wait in the runtime's queue for their first poll. Each IO runtime has its own,
     /// because the waiting calls of a blocked one would otherwise receive all of them.
-    pub(super) starts: PerRuntime<Semaphore>,
+    pub(super) starts: PerRuntime<Semaphore<u64>>,
     /// The turns on each IO runtime: see [`CountedConnection::in_turns`].
     #[cfg(feature = "tcp")]
     pub(super) turns: PerRuntime<super::turns::Turns>,
@@ -337,7 +338,7 @@ const UNACCEPTED_STREAMS_MAX: usize = 16_384;
 /// The number of a peer's handlers that may wait for each thread of the runtime. The runtime runs tasks in the order of
 /// their arrival, so the handlers of other peers wait for this many polls. With fewer, threads would become idle before
 /// they get the next handlers.
-pub(crate) const STARTS_PER_THREAD: usize = 16;
+pub(super) const STARTS_PER_THREAD: usize = 16;
 
 /// How long a peer is blocked.
 const BLOCKED_FOR: Duration = Duration::from_secs(30);

@@ -30,7 +30,7 @@ mod turns;
 mod unread;
 mod victims;
 
-pub(crate) use account::{Accounts, CountedConnection, Resource, STARTS_PER_THREAD, UnacceptedStreams};
+pub(crate) use account::{Accounts, CountedConnection, Resource, UnacceptedStreams};
 pub use activity::Wait;
 pub(crate) use activity::{Activity, CHECK_INTERVAL, CallState, WatchedCall};
 pub(crate) use call_charge::CallCharge;

@@ -10,7 +10,7 @@ use std::{
 
 use parking_lot::Mutex;
 use tokio::{
-    sync::{Notify, Semaphore},
+    sync::Notify,
     time::{Instant, timeout},
 };
 
@@ -29,6 +29,7 @@ use crate::{
     proto::{CloseCode, LANE_MESSAGE_BYTES_MAX},
     sys::RECHECK_INTERVAL,
     target::Link,
+    waiting::{BATCH_TIME, Caution, Semaphore},
 };
 
 /// The resources that a connection uses.
@@ -194,9 +195,11 @@ impl Share {
         self.is_closing.load(Ordering::Relaxed) || life.is_draining() && life.is_stopped()
     }
 
-    /// Returns the permits for the peer's handlers that have arrived on this runtime and wait for their first poll.
-    pub(crate) fn starts(&self) -> Arc<Semaphore> {
-        self.account.starts.get_or(|| Semaphore::new(STARTS_PER_THREAD * self.accounts.threads))
+    /// Returns the permits for the peer's handlers that have arrived on this runtime and wait for their first poll. Its
+    /// keys are the ids of methods.
+    pub(crate) fn starts(&self) -> Arc<Semaphore<u64>> {
+        let permits = STARTS_PER_THREAD * self.accounts.threads;
+        self.account.starts.get_or(|| Semaphore::new(permits, Caution::InOverload, BATCH_TIME))
     }
 
     pub(crate) fn record_panic(&self, method_id: u64) {

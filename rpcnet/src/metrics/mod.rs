@@ -128,6 +128,8 @@ definitions! {
         "Calls in progress at a server, except calls that complete at their first poll";
     SERVER_OVERDUE: duration("rpcnet.server.overdue", &["server.port", "rpc.method"])
         "Longest time by which a running handler has outlived its deadline, or has blocked its connection";
+    SERVER_NEEDS_SLOTS: gauge("rpcnet.server.needs_slots", &["server.port", "rpc.method"])
+        "1 if many handlers of a method without slots have recently waited until it was too late, and otherwise 0";
     SERVER_SLOTS: gauge("rpcnet.server.slots", &["server.port"])
         "Slots in all pools of a server";
     SERVER_USED_SLOTS: gauge("rpcnet.server.used_slots", &["server.port"])

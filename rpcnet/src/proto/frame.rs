@@ -62,6 +62,8 @@ byte_enum! {
         Load = 0x14,
         /// Lane: replaces a request that was cancelled while it was in the send buffer. The receiver skips the frame.
         Void = 0x13,
+        /// Lane: a position between the client's requests, which the server echoes between its responses.
+        Mark = 0x15,
         /// Streaming call: the handler has returned a stream of responses.
         Started = 0x93,
         /// Any stream except lanes and the control stream: a part of a message that continues in the next frame.
@@ -155,7 +157,7 @@ mod tests {
     #[test]
     fn every_type_round_trips_through_its_byte() {
         let known = (0..=u8::MAX).filter_map(|byte| FrameKind::from_byte(byte).map(|kind| (byte, kind)));
-        assert_eq!(known.clone().count(), 26);
+        assert_eq!(known.clone().count(), 27);
         for (byte, kind) in known {
             assert_eq!(kind.byte(), byte);
         }

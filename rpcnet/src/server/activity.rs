@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{ServerMonitor, ServerShared};
 use crate::{
-    dispatch::ErrorCount,
+    dispatch::{ErrorCount, MethodRoute},
     limits::{Accounts, CHECK_INTERVAL, CallState, Wait},
     sys::runtime,
     timing::log_limit::LogLimit,
@@ -33,6 +33,9 @@ pub struct MethodActivity {
     pub waiting: BTreeMap<Wait, usize>,
     /// The failed calls by kind, starting with the latest failure.
     pub errors: Vec<ErrorCount>,
+    /// Whether many handlers have waited for something of their own, such as a database pool, and have then expired,
+    /// within the last ten minutes. [Slots](crate::ServerBuilder::slots) prevent this waste.
+    pub needs_slots: bool,
 }
 
 impl MethodActivity {
@@ -51,9 +54,13 @@ impl ServerMonitor {
     /// Returns the activity of each method, ordered by name. Takes time in proportion to the calls in flight.
     pub fn methods(&self) -> Vec<MethodActivity> {
         let host = &self.shared.host;
-        let idle = |name, errors| (name, MethodActivity { name, errors, ..MethodActivity::default() });
-        let mut methods: BTreeMap<_, _> =
-            host.router.routes().map(|route| idle(route.name, route.errors.counts())).collect();
+        let idle = |route: &MethodRoute| MethodActivity {
+            name: route.name,
+            errors: route.errors.counts(),
+            needs_slots: route.advice.applies(),
+            ..MethodActivity::default()
+        };
+        let mut methods: BTreeMap<_, _> = host.router.routes().map(|route| (route.name, idle(route))).collect();
         let now = Instant::now();
         for call in host.accounts.clients.all().iter().flat_map(|client| client.activity().calls_in_flight()) {
             methods.entry(call.method).and_modify(|method| method.add(&call, now));

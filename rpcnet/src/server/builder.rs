@@ -30,8 +30,8 @@ pub struct ServerBuilder<I = ()> {
     config: ServerConfig,
     interceptors: Arc<I>,
     router: Router,
-    /// The size and the methods of each pool of slots.
-    pools: Vec<(usize, Vec<String>)>,
+    /// The size and the methods of each pool of slots. The size is `None` if it is learned.
+    pools: Vec<(Option<usize>, Vec<String>)>,
     /// The hash of this server's node id in a cluster, which the server reports to clients.
     node: Arc<AtomicU64>,
     /// The server after it has started. The health and reflection services use it.
@@ -70,7 +70,10 @@ impl ServerBuilder {
         }
         self.router.add_supertraits()?;
         for (size, names) in &self.pools {
-            self.router.add_pool(*size, names, self.config.settings().stuck_after)?;
+            match size {
+                Some(size) => self.router.add_pool(*size, names, self.config.settings().stuck_after)?,
+                None => self.router.add_learned_slots(names)?,
+            }
         }
         // This describes all services now, so that the first client does not have to wait for it.
         let registry = Arc::new(Registry::new(self.router.schemas()));
@@ -269,13 +272,25 @@ impl<I: Interceptor> ServerBuilder<I> {
     /// [`ServerBuilder::start`] returns an error if a name is unknown, if two pools contain the same method, or if
     /// `count` is not from 1 to 65,536.
     pub fn slots(mut self, count: usize, names: impl IntoIterator<Item = impl Into<String>>) -> Self {
-        self.pools.push((count, names.into_iter().map(Into::into).collect()));
+        self.pools.push((Some(count), names.into_iter().map(Into::into).collect()));
+        self
+    }
+
+    /// Limits the unary calls of some methods to a number that the server learns. The names are those of
+    /// [`slots`](Self::slots), which is better if you know the size of the pool that the handlers wait for.
+    ///
+    /// There is no limit until many handlers get what they wait for too late. The number then halves, and grows again
+    /// with quick responses. Further calls wait at the server. It is a guess, so it can leave capacity idle for a while.
+    ///
+    /// [`ServerBuilder::start`] returns an error if a name is unknown, has no unary method, or is in another pool.
+    pub fn learned_slots(mut self, names: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.pools.push((None, names.into_iter().map(Into::into).collect()));
         self
     }
 
     /// Adds the service `rpcnet.Health`, which reports the version of the program, its uptime, and whether it is ready.
     ///
-    /// Its calls pass through the server's interceptors.
+    /// Its calls pass through the server's interceptors, but `ConcurrencyLimit` and `RateLimit` never refuse them.
     ///
     /// ```
     /// # #[tokio::main]

@@ -8,8 +8,8 @@ use crate::Carrier;
 use crate::metrics::SERVER_SCHEMA_CALLS;
 use crate::metrics::{
     SERVER_AUTHORITY_EXPIRY, SERVER_CALLS, SERVER_CARRIER_CONNECTIONS, SERVER_CERTIFICATE_EXPIRY, SERVER_CONNECTIONS,
-    SERVER_MEMORY, SERVER_METHOD_REFUSALS, SERVER_OVERDUE, SERVER_RECEIVED, SERVER_REFUSALS, SERVER_SENT, SERVER_SLOTS,
-    SERVER_STREAMS, SERVER_STUCK_SLOTS, SERVER_USED_SLOTS,
+    SERVER_MEMORY, SERVER_METHOD_REFUSALS, SERVER_NEEDS_SLOTS, SERVER_OVERDUE, SERVER_RECEIVED, SERVER_REFUSALS,
+    SERVER_SENT, SERVER_SLOTS, SERVER_STREAMS, SERVER_STUCK_SLOTS, SERVER_USED_SLOTS,
 };
 
 impl ServerMonitor {
@@ -52,7 +52,9 @@ impl ServerMonitor {
         }
         for method in self.methods() {
             let overdue = method.overdue.unwrap_or_default().as_secs_f64();
-            SERVER_OVERDUE.to_gauge(&[port.clone().into(), method.name.into()]).set(overdue);
+            let labels = [port.clone().into(), method.name.into()];
+            SERVER_OVERDUE.to_gauge(&labels).set(overdue);
+            SERVER_NEEDS_SLOTS.to_gauge(&labels).set(u8::from(method.needs_slots));
         }
         for route in self.shared.host.router.routes() {
             let count = route.refused.load(Ordering::Relaxed);

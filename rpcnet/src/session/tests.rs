@@ -127,7 +127,7 @@ impl RawChannel for Caller {
 
     fn unary<'a>(&'a self, call: &'a UnaryCall, request: AnyRequest<'a>) -> Pending<'a, Response> {
         Box::pin(async move {
-            let permit = self.0.acquire(call.deadline).await?;
+            let permit = self.0.acquire(&call).await?;
             self.0.send(permit, call, request, Instant::now(), None).await?.await
         })
     }

@@ -1,8 +1,8 @@
-//! The order of waiting calls.
+//! The priorities of waiting calls, and their claims to slots.
 
-use std::{cmp::Reverse, time::Duration};
+use std::time::Duration;
 
-use crate::{Context, Metadata, call::StreamingCall, proto::Transfer, sys::runtime::Instant};
+use crate::{Context, Metadata, call::StreamingCall, proto::Transfer, sys::runtime::Instant, waiting::Rank};
 
 /// The priority of a resumed stream, whose caller has already waited once. It exceeds all that users can set.
 const RESUMPTION_PRIORITY: i16 = i8::MAX as i16 + 1;
@@ -15,19 +15,6 @@ pub(crate) fn priority_of(metadata: &Metadata) -> i16 {
 /// Returns the priority of a streaming call that is sent with `metadata`.
 pub(crate) fn priority_of_stream(call: &StreamingCall, metadata: &Metadata) -> i16 {
     if call.is_resumption { RESUMPTION_PRIORITY } else { priority_of(metadata) }
-}
-
-/// The position of a waiting call. The smallest rank goes first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Rank {
-    pub(crate) priority: Reverse<i16>,
-    pub(crate) since: Instant,
-}
-
-impl Rank {
-    pub(crate) fn new(priority: i16, since: Instant) -> Self {
-        Self { priority: Reverse(priority), since }
-    }
 }
 
 /// A number of waiting calls, and the rank of the first one.

@@ -20,6 +20,7 @@ use crate::{
         random::{RepeatableMap, random},
         runtime::{spawn, timeout},
     },
+    waiting::Applicant,
 };
 
 /// The resumable streams that have a slot of a pool.
@@ -67,7 +68,13 @@ impl StreamCall {
     }
 
     /// Returns the wait for the stream's slot, or else for any. It begins when it is first polled.
-    pub(crate) fn resume(self: Arc<Self>, pool: Arc<Pool>, holder: Holder, priority: i16, context: Context) -> SlotUse {
+    pub(crate) fn resume(
+        self: Arc<Self>,
+        pool: Arc<Pool>,
+        holder: Holder,
+        applicant: Applicant,
+        context: Context,
+    ) -> SlotUse {
         SlotUse::Waiting(Box::pin(async move {
             let has_passed_queue = context.metadata().get(TICKET_ONLY).is_some();
             let slot = match self.take_over(&pool) {
@@ -78,7 +85,7 @@ impl StreamCall {
                     Slot::new(occupied, Some(turn))
                 }
                 None if has_passed_queue => return None,
-                None => self.seat(&pool, pool.occupy(holder, priority, Some(self.stream)).await).await,
+                None => self.seat(&pool, pool.occupy(holder, applicant, Some(self.stream)).await).await,
             };
             self.announce(&context);
             Some(slot)
@@ -86,8 +93,14 @@ impl StreamCall {
     }
 
     /// Gives the first call of a stream its place in the server's queue at once.
-    pub(crate) fn begin(self: Arc<Self>, pool: Arc<Pool>, holder: Holder, priority: i16, context: Context) -> SlotUse {
-        let occupied = pool.occupy(holder, priority, Some(self.stream));
+    pub(crate) fn begin(
+        self: Arc<Self>,
+        pool: Arc<Pool>,
+        holder: Holder,
+        applicant: Applicant,
+        context: Context,
+    ) -> SlotUse {
+        let occupied = pool.occupy(holder, applicant, Some(self.stream));
         SlotUse::Waiting(Box::pin(async move {
             let slot = self.seat(&pool, occupied.await).await;
             self.announce(&context);

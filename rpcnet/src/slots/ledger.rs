@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeMap, mem, time::Duration};
 
-use super::{Claim, Rank};
-use crate::sys::runtime::Instant;
+use super::Claim;
+use crate::{sys::runtime::Instant, waiting::Rank};
 
 /// The id of a connection.
 pub(crate) type Holder = u64;

@@ -11,11 +11,10 @@ mod ledger;
 mod pool;
 #[cfg(test)]
 mod schedules;
-mod semaphore;
 mod stuck;
 
 pub(crate) use borrower::Borrower;
-pub(crate) use claim::{Claim, Rank, priority_of, priority_of_stream};
+pub(crate) use claim::{Claim, priority_of, priority_of_stream};
 pub(crate) use handover::StreamCall;
 pub(crate) use ledger::{CHECK_INTERVAL, Holder};
 pub use pool::Slot;

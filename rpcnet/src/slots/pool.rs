@@ -16,7 +16,6 @@ use super::{
     Claim, Holder,
     handover::SeatedStreams,
     ledger::Ledger,
-    semaphore::{PrioritySemaphore, Ticket},
     stuck::{BatchId, RunningWork, WorkId},
 };
 use crate::{
@@ -24,6 +23,7 @@ use crate::{
     call::ticket::ticket_in,
     proto::{AnnouncedPool, SlotLookup, SlotTicket, Transfer},
     sys::runtime::Instant,
+    waiting::{Applicant, Caution, Feedback, Semaphore, Ticket},
 };
 
 /// The slots that a set of methods shares.
@@ -31,7 +31,7 @@ pub(crate) struct Pool {
     size: u32,
     methods: Vec<u64>,
     /// One permit for each free slot, whichever connection holds it.
-    permits: Arc<PrioritySemaphore>,
+    permits: Arc<Semaphore<()>>,
     state: Mutex<State>,
     pub(super) streams: SeatedStreams,
     work: RunningWork,
@@ -47,7 +47,7 @@ struct State {
 impl Pool {
     pub(crate) fn new(size: u32, methods: Vec<u64>, stuck_after: Duration) -> Self {
         let state = State { ledger: Ledger::new(size, Instant::now()), stuck: 0, borrowers: BTreeMap::new() };
-        let permits = PrioritySemaphore::new(size as usize);
+        let permits = Arc::new(Semaphore::new(size as usize, Caution::Always, Duration::ZERO));
         Self {
             size,
             methods,
@@ -63,7 +63,7 @@ impl Pool {
     }
 
     pub(crate) fn used(&self) -> usize {
-        self.size() - self.permits.available_permits()
+        self.permits.used()
     }
 
     pub(crate) fn stuck(&self) -> usize {
@@ -134,15 +134,15 @@ impl Pool {
     pub(super) fn occupy(
         self: &Arc<Self>,
         holder: Holder,
-        priority: i16,
+        applicant: Applicant,
         stream: Option<SlotLookup>,
     ) -> impl Future<Output = Arc<Occupied>> + use<> {
-        let permit = self.permits.acquire(priority);
+        let permit = self.permits.acquire((), applicant);
         let pool = Arc::clone(self);
         async move {
             let permit = permit.await;
             pool.change(|ledger| ledger.start_call(Some(holder)));
-            Arc::new(Occupied { pool, holder: Mutex::new(Some(holder)), stream, _permit: permit })
+            Arc::new(Occupied { pool, holder: Mutex::new(Some(holder)), stream, permit })
         }
     }
 
@@ -203,7 +203,7 @@ pub(super) struct Occupied {
     holder: Mutex<Option<Holder>>,
     stream: Option<SlotLookup>,
     /// Released after the ledger is updated, so that calls which wait at the server cannot starve the borrowers.
-    _permit: Ticket,
+    permit: Ticket<()>,
 }
 
 impl Slot {
@@ -297,15 +297,21 @@ pub(crate) enum SlotUse {
 
 impl SlotUse {
     /// Gives a call its place in the server's queue.
-    pub(crate) fn new(pool: &Arc<Pool>, holder: Holder, priority: i16) -> Self {
-        let occupied = pool.occupy(holder, priority, None);
+    pub(crate) fn new(pool: &Arc<Pool>, holder: Holder, applicant: Applicant) -> Self {
+        let occupied = pool.occupy(holder, applicant, None);
         Self::Waiting(Box::pin(async move { Some(Slot::new(occupied.await, None)) }))
     }
 
     /// Gives a call its place when it is first polled.
-    pub(crate) fn later(pool: &Arc<Pool>, holder: Holder, priority: i16) -> Self {
+    pub(crate) fn later(pool: &Arc<Pool>, holder: Holder, applicant: Applicant) -> Self {
         let pool = Arc::clone(pool);
-        Self::Waiting(Box::pin(async move { Some(Slot::new(pool.occupy(holder, priority, None).await, None)) }))
+        Self::Waiting(Box::pin(async move { Some(Slot::new(pool.occupy(holder, applicant, None).await, None)) }))
+    }
+
+    /// Returns the feedback of a call that has waited for its slot.
+    pub(crate) fn feedback(&self) -> Option<&Feedback> {
+        let Self::Running(slot) = self else { return None };
+        slot.0.occupied.permit.feedback.as_ref()
     }
 
     /// Waits until the call of `context` has a slot, or is refused.

@@ -27,7 +27,7 @@ pub(crate) trait Link: Send + Sync {
 }
 
 /// Identifies the peer that the resources of a connection are charged to. The connection's carrier provides it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum PeerKey {
     /// An IPv4 address, or the /64 prefix of an IPv6 address, since every host may use a whole /64 (RFC 4291, section
     /// 2.5.4).

@@ -1,6 +1,6 @@
 //! The calling half of a session.
 //!
-//! A call takes one of the [`permits`]. A small [`unary`] call then shares a [`lane`] with others, while [`large`] and
+//! A call takes one of the [`permits`], unless too many are in [`transit`]. A small [`unary`] call then shares a [`lane`] with others, while [`large`] and
 //! [`streaming`] calls get a stream of their own. The background [`tasks`] receive large [`responses`] and check the
 //! [`liveness`] of the peer, which [`health`] reports. [`duplex`] has the rules for a peer that makes calls, too.
 //! Calls for which the server has no slot wait for their [`admission`], and streams have their [`credit`].
@@ -20,6 +20,7 @@ mod responses;
 mod stream_permits;
 mod streaming;
 mod tasks;
+mod transit;
 mod unary;
 mod unsent;
 
@@ -51,6 +52,7 @@ use crate::{
         runtime::{Instant, Runtime, sleep, timeout, timeout_at},
     },
     target::Link,
+    waiting::Stopwatch,
 };
 use admission::Pools;
 use credit::Credit;
@@ -235,20 +237,30 @@ impl Connection {
         sleep(CLOSE_GRACE).await;
     }
 
-    /// Waits for a permit for a call. Callers get permits in order of arrival.
+    /// Waits for a permit for a call.
     ///
     /// # Errors
     ///
     /// Returns an error if the connection accepts no more calls, or if the deadline has passed.
-    pub async fn acquire(&self, deadline: Instant) -> Result<CallPermit<'_>, RpcError> {
-        let acquired = match self.shared.permits.try_acquire() {
-            Some(permit) => return Ok(permit),
+    pub async fn acquire(&self, call: &UnaryCall) -> Result<CallPermit<'_>, RpcError> {
+        self.acquire_measured(call).await.map(|(permit, _)| permit)
+    }
+
+    /// Like [`Connection::acquire`]. If the call has waited, also returns the stopwatch from which its queue learns.
+    pub(crate) async fn acquire_measured(
+        &self,
+        call: &UnaryCall,
+    ) -> Result<(CallPermit<'_>, Option<Stopwatch>), RpcError> {
+        let permits = &self.shared.permits;
+        let acquired = match permits.try_acquire() {
+            Some(permit) => return Ok((permit, None)),
             None if self.is_callback() => {
-                return self.shared.permits.try_borrow().ok_or_else(|| self.no_permit_for_callback());
+                return Ok((permits.try_borrow().ok_or_else(|| self.no_permit_for_callback())?, None));
             }
-            None => timeout_at(deadline, self.shared.permits.acquire()).await.map_err(|_| expired_unsent())?,
+            None => timeout_at(call.deadline, permits.acquire(&Waiter::unary(call))).await,
         };
-        acquired.map_err(|_| self.rejection_error())
+        let (permit, feedback) = acquired.map_err(|_| expired_unsent())?.map_err(|_| self.rejection_error())?;
+        Ok((permit, Some(Stopwatch::start(Some(permits.duration_of(call.method_id)), Some(feedback)))))
     }
 
     /// Returns whether a call can be sent to the server's version of its service. Starts a comparison if it is due.
@@ -263,7 +275,7 @@ impl Connection {
         self.runtime.spawn(async move {
             let this = &this;
             let call = |call: UnaryCall, message| async move {
-                let permit = this.acquire(call.deadline).await?;
+                let permit = this.acquire(&call).await?;
                 this.send(permit, &call, &mut Raw(message), Instant::now(), None).await?.await?.into_result()
             };
             tokio::select! {

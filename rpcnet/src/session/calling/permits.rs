@@ -1,36 +1,64 @@
 //! Permits for the calls of a connection.
 
 use std::{
+    collections::BTreeMap,
+    future::poll_fn,
     mem,
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
+    task::Waker,
+    time::Duration,
 };
 
-use tokio::sync::Semaphore;
+use parking_lot::{Mutex, MutexGuard};
 
-use crate::{ErrorKind, Executed, RpcError, sys::Latch};
+use super::{Waiter, transit::Transit};
+use crate::{
+    ErrorKind, Executed, RpcError,
+    call::is_probe,
+    sys::Latch,
+    waiting::{Applicant, BATCH_TIME, Caution, Estimate, Feedback, Lines, Place, Rank},
+};
 
 /// The permits for the calls of a connection, one for each concurrent unary call that the server accepts. Closed when
 /// the connection accepts no more calls.
 #[derive(Debug)]
 pub(crate) struct CallPermits {
-    /// Each call id in use holds one permit.
-    permits: Semaphore,
+    /// The numbers of permits that were ever issued and released. Each call id in use holds one.
+    issued: AtomicU64,
+    released: AtomicU64,
+    /// The value up to which `issued` may grow without the lock. It is 0 while calls wait.
+    free_up_to: AtomicU64,
+    queue: Mutex<Queue>,
+    /// Whether [`Transit`] holds calls back.
+    is_held: AtomicBool,
+    /// The task of the first lane, which sends a mark if calls wait for one.
+    pub(super) marker: OnceLock<Waker>,
     max_calls: usize,
     /// The number of further permits that only callbacks can take, and how many of them are in use.
     reserve: usize,
     borrowed: AtomicUsize,
     /// The number of open streaming calls. They hold no permit.
     streams: AtomicUsize,
-    /// Set when `permits` is closed, to wake [`CallPermits::closed`].
     closed: Latch,
     /// Set if the connection has failed while it accepted calls.
     broken: OnceLock<()>,
     /// The reason why the permits were closed, unless the server is shutting down.
     reason: OnceLock<Box<RpcError>>,
 }
+
+#[derive(Debug)]
+struct Queue {
+    /// The waiting calls, by the ids of their methods.
+    lines: Lines<u64>,
+    durations: BTreeMap<u64, Arc<Estimate>>,
+    transit: Transit,
+}
+
+/// A guard for a place in a line. Dropping it gives up the place, or the permit that it has become.
+struct Waiting<'a>(&'a CallPermits, Place<u64>);
 
 /// The maximum number of concurrent calls, even if the server allows more. Calls that time out keep their ids until the
 /// server has responded, so a server that never responds would otherwise fill the client's memory.
@@ -56,8 +84,15 @@ impl CallPermits {
     pub(crate) fn with_reserve(max_calls: u32, parts: usize) -> Self {
         let all = max_calls.min(CALLS_MAX) as usize;
         let max_calls = (all / parts).max(all.min(1));
+        // With one permit, a program can rely on its calls running one after the other.
+        let lines = Lines::new(if max_calls > 1 { BATCH_TIME } else { Duration::MAX });
         Self {
-            permits: Semaphore::new(max_calls),
+            issued: AtomicU64::new(0),
+            released: AtomicU64::new(0),
+            free_up_to: AtomicU64::new(u64::MAX),
+            queue: Mutex::new(Queue { lines, durations: BTreeMap::new(), transit: Transit::default() }),
+            is_held: AtomicBool::new(false),
+            marker: OnceLock::new(),
             max_calls,
             reserve: all - max_calls,
             borrowed: AtomicUsize::new(0),
@@ -68,7 +103,7 @@ impl CallPermits {
         }
     }
 
-    /// Waits for a permit. Callers get permits in order of arrival.
+    /// Waits for a permit. Methods take turns, and health probes go first.
     ///
     /// # Errors
     ///
@@ -77,15 +112,90 @@ impl CallPermits {
     /// # Cancel safety
     ///
     /// A cancelled caller loses its place in the queue.
-    pub(crate) async fn acquire(&self) -> Result<CallPermit<'_>, RpcError> {
-        self.permits.acquire().await.map_err(|_| self.close_reason())?.forget();
-        Ok(CallPermit(self))
+    pub(crate) async fn acquire(&self, waiter: &Waiter) -> Result<(CallPermit<'_>, Feedback), RpcError> {
+        let rank = Rank::new(is_probe(waiter.method).into(), waiter.since());
+        let applicant = Applicant { rank, ends_by: waiter.ends_by, duration: self.duration_of(waiter.method_id) };
+        let (place, feedback) = self.change(|queue| queue.lines.join(waiter.method_id, applicant));
+        let waiting = Waiting(self, place);
+        tokio::select! {
+            biased;
+            () = self.closed() => return Err(self.close_reason()),
+            () = poll_fn(|cx| self.queue.lock().lines.poll_chosen(place, cx)) => mem::forget(waiting),
+        }
+        Ok((CallPermit(self), feedback))
     }
 
-    /// Returns a permit if one is free.
+    /// Returns a permit if one is free, and no call waits.
+    #[inline]
     pub(crate) fn try_acquire(&self) -> Option<CallPermit<'_>> {
-        self.permits.try_acquire().ok()?.forget();
-        Some(CallPermit(self))
+        (!self.is_closed() && self.issue(self.free_up_to.load(Ordering::SeqCst))).then(|| CallPermit(self))
+    }
+
+    /// Counts another permit, unless none is free or `issued` has reached `limit`.
+    #[inline]
+    fn issue(&self, limit: u64) -> bool {
+        let limit = limit.min(self.issuable());
+        self.issued
+            .try_update(Ordering::SeqCst, Ordering::SeqCst, |issued| (issued < limit).then(|| issued + 1))
+            .is_ok()
+    }
+
+    #[inline]
+    fn issuable(&self) -> u64 {
+        self.released.load(Ordering::SeqCst) + self.max_calls as u64
+    }
+
+    /// Returns the time that the calls of a method take after their wait.
+    pub(super) fn duration_of(&self, method_id: u64) -> Arc<Estimate> {
+        Arc::clone(self.queue.lock().durations.entry(method_id).or_default())
+    }
+
+    /// Changes the record of the calls in transit. `change` also gets the number of calls so far.
+    pub(super) fn with_transit<T>(&self, change: impl FnOnce(&mut Transit, u64) -> T) -> T {
+        self.change(|queue| change(&mut queue.transit, self.issued.load(Ordering::SeqCst)))
+    }
+
+    /// Returns whether calls may have to wait, although the server accepts more.
+    #[inline]
+    pub(super) fn is_held(&self) -> bool {
+        self.is_held.load(Ordering::Relaxed)
+    }
+
+    /// Returns the caution for the waiting calls. A hold is evidence of an overload.
+    pub(super) fn caution(&self) -> Caution {
+        if self.is_held() { Caution::Always } else { Caution::InOverload }
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut Queue) -> T) -> T {
+        let mut queue = self.queue.lock();
+        let has_waiting_calls = !queue.lines.is_empty();
+        queue.transit.review_hold(has_waiting_calls);
+        let result = change(&mut queue);
+        self.serve(queue);
+        result
+    }
+
+    /// Gives the free permits to waiting calls.
+    fn serve(&self, mut queue: MutexGuard<'_, Queue>) {
+        let (limit, mut chosen) = (queue.transit.limit(), Vec::new());
+        self.is_held.store(limit != u64::MAX, Ordering::Relaxed);
+        if !queue.lines.is_empty() {
+            // Either the loop sees a concurrent release, or that release sees this store.
+            self.free_up_to.store(0, Ordering::SeqCst);
+        }
+        while !queue.lines.is_empty() && self.issue(limit) {
+            chosen.extend(queue.lines.choose(self.caution()));
+        }
+        if queue.lines.is_empty() {
+            self.free_up_to.store(limit, Ordering::SeqCst);
+        }
+        let needs_mark = queue.transit.needs_mark(self.issued.load(Ordering::SeqCst));
+        drop(queue);
+        chosen.into_iter().for_each(Waker::wake);
+        if let Some(marker) = self.marker.get().filter(|_| needs_mark) {
+            // The task runs after the chosen calls, so that the mark usually follows their requests.
+            marker.wake_by_ref();
+        }
     }
 
     /// Returns a permit of the reserve if one is free.
@@ -105,12 +215,16 @@ impl CallPermits {
         if ids > 0 && self.borrowed.load(Ordering::Relaxed) > 0 {
             ids -= self.borrowed.update(Ordering::SeqCst, Ordering::SeqCst, |used| used.saturating_sub(ids)).min(ids);
         }
-        self.permits.add_permits(ids);
+        if ids > 0 {
+            self.released.fetch_add(ids as u64, Ordering::SeqCst);
+            if self.free_up_to.load(Ordering::SeqCst) == 0 {
+                self.serve(self.queue.lock());
+            }
+        }
     }
 
     /// Issues no more permits. Calls in flight continue.
     pub(crate) fn close(&self) {
-        self.permits.close();
         self.closed.set();
     }
 
@@ -144,7 +258,7 @@ impl CallPermits {
 
     /// Returns whether no permit is free.
     pub(crate) fn is_exhausted(&self) -> bool {
-        self.permits.available_permits() == 0
+        self.issued.load(Ordering::SeqCst) >= self.issuable().min(self.free_up_to.load(Ordering::SeqCst))
     }
 
     /// Returns whether any call is in flight. A cancelled call counts until the server has responded.
@@ -154,7 +268,8 @@ impl CallPermits {
 
     /// Returns whether any unary call is in flight.
     fn has_calls(&self) -> bool {
-        self.permits.available_permits() < self.max_calls || self.borrowed.load(Ordering::SeqCst) > 0
+        self.released.load(Ordering::SeqCst) < self.issued.load(Ordering::SeqCst)
+            || self.borrowed.load(Ordering::SeqCst) > 0
     }
 
     /// Waits until the permits are closed.
@@ -184,6 +299,14 @@ impl OwnedCallPermit {
     }
 }
 
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        if !self.0.change(|queue| queue.lines.give_up(self.1)) {
+            self.0.release(1);
+        }
+    }
+}
+
 impl Drop for OwnedCallPermit {
     fn drop(&mut self) {
         if let Some(permits) = &self.0 {
@@ -210,6 +333,15 @@ pub(super) fn draining_error() -> RpcError {
 }
 
 #[cfg(test)]
+impl CallPermits {
+    /// Waits for the permit of a call that has plenty of time.
+    pub(super) async fn acquire_any(&self) -> Result<CallPermit<'_>, RpcError> {
+        let call = crate::call::UnaryCall::raw("any", Duration::from_hours(1), false);
+        self.acquire(&Waiter::unary(&call)).await.map(|(permit, _)| permit)
+    }
+}
+
+#[cfg(test)]
 mod tests {
     use std::pin::pin;
 
@@ -221,8 +353,8 @@ mod tests {
     async fn waiting_callers_get_permits_in_order_of_arrival() {
         let permits = CallPermits::new(1);
         let held = permits.try_acquire().expect("one is free");
-        let mut first = pin!(permits.acquire());
-        let mut second = pin!(permits.acquire());
+        let mut first = pin!(permits.acquire_any());
+        let mut second = pin!(permits.acquire_any());
         assert!(poll!(&mut first).is_pending() && poll!(&mut second).is_pending());
         drop(held);
         assert!(permits.try_acquire().is_none(), "no caller overtakes the queue");
@@ -237,7 +369,7 @@ mod tests {
         let permits = CallPermits::new(2);
         let held = [permits.try_acquire(), permits.try_acquire()];
         {
-            let mut cancelled = pin!(permits.acquire());
+            let mut cancelled = pin!(permits.acquire_any());
             assert!(poll!(&mut cancelled).is_pending());
             drop(held);
         }
@@ -250,7 +382,7 @@ mod tests {
     async fn closing_rejects_new_and_waiting_callers() {
         let permits = CallPermits::new(1);
         let held = permits.try_acquire().expect("one is free");
-        let mut waiting = pin!(permits.acquire());
+        let mut waiting = pin!(permits.acquire_any());
         assert!(poll!(&mut waiting).is_pending());
         permits.close();
         assert_eq!(waiting.await.expect_err("closed").executed(), Executed::No);

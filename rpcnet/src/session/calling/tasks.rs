@@ -134,6 +134,7 @@ impl Connection {
             None => CallPermits::new(hello.max_calls),
         });
         let (lane, driver) = open_lane(&carrier, &permits, load_reports).await?;
+        let driver = driver.of_first_lane();
         // The futures are boxed, because the task would otherwise store them twice.
         let watch = Box::pin(watch(Arc::clone(&permits)));
         let stream_permits = StreamPermits::new(carrier.streams_max());

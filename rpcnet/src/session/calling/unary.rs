@@ -59,7 +59,7 @@ impl Connection {
                 if let Some(reason) = Box::pin(self.compared(comparison, call.method_id, call.deadline)).await {
                     return Ok(refused(reason));
                 }
-                let permit = Box::pin(self.acquire(call.deadline)).await?;
+                let permit = Box::pin(self.acquire(call)).await?;
                 (permit, call.timeline.enter(Phase::Response))
             }
         };
@@ -123,7 +123,7 @@ impl Connection {
             Some(permit) => permit,
             None => {
                 call.timeline.enter(Phase::Permit);
-                let mut acquire = pin!(self.acquire(call.deadline));
+                let mut acquire = pin!(self.acquire(call));
                 // The interceptors may end the attempt in the meantime, for example after a timeout.
                 let acquired = poll_fn(|cx| match acquire.as_mut().poll(cx) {
                     Poll::Ready(acquired) => Poll::Ready(Ok(acquired)),

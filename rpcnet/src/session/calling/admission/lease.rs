@@ -16,6 +16,7 @@ use crate::{
     proto::{AnnouncedPool, Status, Transfer},
     slots::{Borrower, Claim},
     sys::runtime::Instant,
+    waiting::{Caution, Estimate},
 };
 
 /// The duration that is assumed for the calls of a method until one has returned.
@@ -76,7 +77,7 @@ impl BorrowedPool {
 
     pub(super) fn slot_interval(&self, method_id: u64) -> Duration {
         let state = self.state.lock();
-        let duration = state.durations.get(&method_id).map_or(UNKNOWN_DURATION, |estimate| estimate.mean);
+        let duration = state.durations.get(&method_id).and_then(Estimate::mean).unwrap_or(UNKNOWN_DURATION);
         duration / state.borrower.size().max(1)
     }
 
@@ -119,7 +120,7 @@ impl BorrowedPool {
             let (first, waiting) = state.waiting_in(&lines).unzip();
             let has_slot = state.borrower.settle(waiting);
             let Some(line) = first.filter(|_| has_slot) else { break };
-            match line.take(state.duration_of(line.method_id)) {
+            match line.take(Caution::Always, state.duration_of(line.method_id)) {
                 Some(call) => served.push((line, call)),
                 None => state.borrower.release(),
             }
@@ -188,24 +189,6 @@ impl State {
     }
 }
 
-/// The smoothed duration of a method's calls, with the weights that TCP uses for round trips (RFC 6298).
-struct Estimate {
-    mean: Duration,
-    deviation: Duration,
-}
-
-impl Estimate {
-    fn record(&mut self, duration: Duration) {
-        self.deviation = (self.deviation * 3 + self.mean.abs_diff(duration)) / 4;
-        self.mean = (self.mean * 7 + duration) / 8;
-    }
-
-    /// Returns a duration that few calls exceed. The eighth allows for the server's earlier deadline.
-    fn upper(&self) -> Duration {
-        self.mean + (4 * self.deviation).max(self.mean / 8)
-    }
-}
-
 /// The use of a slot by one call. Dropping it passes the slot on.
 pub(crate) struct Lease {
     pool: Arc<BorrowedPool>,
@@ -244,10 +227,12 @@ impl Drop for Lease {
         match self.call {
             LeaseProgress::NotBorrowed => return,
             LeaseProgress::Unsent => state.borrower.release(),
-            LeaseProgress::Sent(_) => state.borrower.abandon(),
+            LeaseProgress::Sent(at) => {
+                state.durations.entry(self.method_id).or_default().record_stopped(at.elapsed());
+                state.borrower.abandon();
+            }
             LeaseProgress::Returned(duration) => {
-                let first = Estimate { mean: duration, deviation: Duration::ZERO };
-                state.durations.entry(self.method_id).or_insert(first).record(duration);
+                state.durations.entry(self.method_id).or_default().record(duration);
                 state.borrower.release();
             }
         }

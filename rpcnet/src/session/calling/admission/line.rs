@@ -10,14 +10,12 @@ use std::{
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::{
-    Permit, Waiter,
-    order::{Order, Position},
-};
+use super::{Permit, Waiter};
 use crate::{
     session::calling::Connection,
     slots::Claim,
     sys::runtime::{Instant, JoinSet},
+    waiting::{Caution, Order, Position},
 };
 
 /// A connection that issues permits to waiting calls.
@@ -52,7 +50,7 @@ struct Subscription {
 
 impl Line {
     pub(super) fn new(sample: Waiter) -> Self {
-        Self { sample, calls: Mutex::new(Order::new()), subscriptions: Mutex::default() }
+        Self { sample, calls: Mutex::default(), subscriptions: Mutex::default() }
     }
 
     /// Waits for a permit of one of the `suppliers`. Returns `None` if the call must look for a connection again.
@@ -62,7 +60,7 @@ impl Line {
         suppliers: impl FnOnce() -> Vec<Supplier>,
     ) -> Option<(Arc<Connection>, Permit)> {
         let (recipient, received) = oneshot::channel();
-        let (_entry, is_first) = self.insert(waiter, recipient);
+        let (entry, is_first) = self.insert(waiter, recipient);
         if is_first {
             // A task that has found the line empty may be about to end.
             self.subscriptions.lock().clear();
@@ -70,14 +68,15 @@ impl Line {
         }
         let (connection, permit) = received.await.ok()?;
         let permit = connection.complete(permit, waiter).await?;
-        Some((connection, permit))
+        let feedback = self.calls.lock().feedback(entry.position);
+        Some((connection, if waiter.has_alternative { permit } else { permit.with_feedback(feedback) }))
     }
 
     /// Adds a call, and returns whether it is the first one.
     fn insert(&self, waiter: &Waiter, recipient: Recipient) -> (Entry<'_>, bool) {
         let mut calls = self.calls.lock();
         let position = calls.insert(waiter.rank, waiter.ends_by, recipient);
-        (Entry { line: self, position }, calls.first() == Some(position))
+        (Entry { line: self, position, waiter: *waiter }, calls.first() == Some(position))
     }
 
     /// Replaces the connections that issue permits to the line. If there are none, all calls leave it.
@@ -119,11 +118,14 @@ impl Line {
 async fn supply_permits(connection: Arc<Connection>, sample: Waiter, line: Weak<Line>) {
     let id = connection.number;
     let current_supply = || Some(Arc::clone(&line.upgrade()?.subscriptions.lock().get(&id)?.supply));
-    while let Some(permit) = connection.complete(Permit::default(), &sample).await
+    // The task stands for all calls of the line, so it has neither an age nor a deadline.
+    let proxy = || Waiter { ends_by: None, ..sample.ranked_from(Instant::now()) };
+    let duration = connection.shared.permits.duration_of(sample.method_id);
+    while let Some(permit) = connection.complete(Permit::default(), &proxy()).await
         && let Some(supply) = current_supply().filter(|supply| supply.is_usable())
-        && let Some(call) = supply.take(Duration::ZERO)
+        && let Some(call) = supply.take(connection.shared.permits.caution(), duration.upper())
     {
-        supply.deliver(call, permit);
+        supply.deliver(call, permit.timed(&duration));
     }
 }
 
@@ -131,11 +133,14 @@ async fn supply_permits(connection: Arc<Connection>, sample: Waiter, line: Weak<
 struct Entry<'a> {
     line: &'a Line,
     position: Position,
+    waiter: Waiter,
 }
 
 impl Drop for Entry<'_> {
     fn drop(&mut self) {
-        self.line.calls.lock().remove(self.position);
+        let is_lost = !self.waiter.has_alternative || self.waiter.starts_by <= Instant::now();
+        let mut calls = self.line.calls.lock();
+        let _recipient = if is_lost { calls.give_up(self.position) } else { calls.remove(self.position) };
     }
 }
 
@@ -151,16 +156,20 @@ impl Supply {
         self.supplier.connection.is_open() && (self.supplier.is_usable)()
     }
 
+    /// Returns the number of calls, and the rank of the one that would get a slot.
     pub(super) fn claim(&self, duration: Duration) -> Option<Claim> {
-        self.line.upgrade()?.calls.lock().claim(Instant::now(), duration)
+        let line = self.line.upgrade()?;
+        let calls = line.calls.lock();
+        let (rank, _) = calls.next(Instant::now(), Caution::Always, &|_| duration)?;
+        Some(Claim { calls: u32::try_from(calls.len()).unwrap_or(u32::MAX), rank })
     }
 
     /// Removes the next call.
-    pub(super) fn take(&self, duration: Duration) -> Option<Recipient> {
+    pub(super) fn take(&self, caution: Caution, duration: Duration) -> Option<Recipient> {
         let line = self.line.upgrade()?;
         let mut calls = line.calls.lock();
-        let next = calls.next(Instant::now(), duration)?;
-        calls.remove(next)
+        let next = calls.next(Instant::now(), caution, &|_| duration)?;
+        calls.start(next)
     }
 
     pub(super) fn deliver(&self, call: Recipient, permit: Permit) {

@@ -6,6 +6,7 @@ use super::{Lease, Supplier, Waiter, lease::BorrowedPool};
 use crate::{
     RpcError,
     session::calling::{CallPermit, Connection, ResponseFuture, StreamPermit, permits::OwnedCallPermit},
+    waiting::{Estimate, Feedback, Stopwatch},
 };
 
 /// The resources that are reserved for one call on a connection. Dropping the permit passes them on.
@@ -16,6 +17,9 @@ pub struct Permit(Box<Resources>);
 struct Resources {
     capacity: Option<Capacity>,
     lease: Option<Lease>,
+    /// The parts of the queue that learn from a unary call.
+    duration: Option<Arc<Estimate>>,
+    feedback: Option<Feedback>,
 }
 
 /// A call's part of the connection's limit for its kind of calls.
@@ -26,7 +30,17 @@ enum Capacity {
 
 impl Permit {
     pub(super) fn of_slot(lease: Lease) -> Self {
-        Self(Box::new(Resources { capacity: None, lease: Some(lease) }))
+        Self(Box::new(Resources { lease: Some(lease), ..Resources::default() }))
+    }
+
+    pub(super) fn timed(mut self, duration: &Arc<Estimate>) -> Self {
+        self.0.duration = Some(Arc::clone(duration));
+        self
+    }
+
+    pub(super) fn with_feedback(mut self, feedback: Feedback) -> Self {
+        self.0.feedback = Some(feedback);
+        self
     }
 
     /// Takes the part with which a unary call is sent. `connection` must be the one that has issued the permit.
@@ -40,11 +54,14 @@ impl Permit {
         if let Some(lease) = self.0.lease {
             response.hold(lease);
         }
+        if self.0.duration.is_some() || self.0.feedback.is_some() {
+            response.measure(Stopwatch::start(self.0.duration, self.0.feedback));
+        }
     }
 
     /// Returns the permit of a streaming call, with its slot.
     pub fn into_stream_permit(self) -> Option<StreamPermit> {
-        let Resources { capacity: Some(Capacity::Stream(permit)), lease } = *self.0 else { return None };
+        let Resources { capacity: Some(Capacity::Stream(permit)), lease, .. } = *self.0 else { return None };
         Some(permit.with_lease(lease))
     }
 }
@@ -92,7 +109,7 @@ impl Connection {
             Some(pool) => Some(pool.try_lease(waiter)?),
             None => None,
         };
-        Some(Permit(Box::new(Resources { capacity, lease })))
+        Some(Permit(Box::new(Resources { capacity, lease, ..Resources::default() })))
     }
 
     fn try_reserve(&self, waiter: &Waiter) -> Option<Capacity> {
@@ -125,7 +142,7 @@ impl Connection {
         let capacity = match permit.0.capacity.take().or_else(|| self.try_reserve(waiter)) {
             Some(capacity) => capacity,
             None if waiter.is_stream => Capacity::Stream(self.next_stream_permit().await?),
-            None => Capacity::Call(permits.acquire().await.ok()?.detach(permits)),
+            None => Capacity::Call(permits.acquire(waiter).await.ok()?.0.detach(permits)),
         };
         permit.0.capacity = Some(capacity);
         Some(permit)

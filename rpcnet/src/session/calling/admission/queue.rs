@@ -3,10 +3,7 @@
 use std::{
     collections::BTreeMap,
     future::pending,
-    sync::{
-        Arc, Weak,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::{Arc, Weak},
 };
 
 use parking_lot::Mutex;
@@ -16,14 +13,13 @@ use super::{
     Permit, Supplier, Waiter,
     line::Line,
     occupancy::{Occupancy, RouteId},
-    order::Position,
     wait_log::WaitLog,
 };
 #[cfg(feature = "metrics")]
 use crate::metrics::QueuedCall;
 use crate::{
     ClientConfig, Context, ErrorKind, Executed, RpcError, config::QueueLimits, session::calling::Connection,
-    sys::runtime::timeout_at,
+    sys::runtime::timeout_at, waiting::Position,
 };
 
 const DEFAULT_CALLS_MAX: usize = 10_000;
@@ -43,7 +39,6 @@ struct Limits {
     bytes: Limit,
     /// Whether the user has set one of them.
     are_set: bool,
-    arrivals: AtomicU64,
 }
 
 struct Limit {
@@ -63,7 +58,6 @@ impl<K: Ord + Clone> Queue<K> {
             calls: limit("calls", calls_max.unwrap_or(DEFAULT_CALLS_MAX)),
             bytes: limit("bytes", bytes_max.unwrap_or(DEFAULT_BYTES_MAX)),
             are_set: calls_max.is_some() || bytes_max.is_some(),
-            arrivals: AtomicU64::new(0),
         };
         Self { limits: Arc::new(limits), name: String::new(), lines: Mutex::default() }
     }
@@ -91,7 +85,7 @@ impl<K: Ord + Clone> Queue<K> {
     ) -> Result<T, RpcError> {
         let limits = &*self.limits;
         let route = std::ptr::from_ref(self).addr();
-        let position = (waiter.rank, limits.arrivals.fetch_add(1, Ordering::Relaxed));
+        let position = waiter.rank.arrive();
         let is_forwarded = Context::current().is_some_and(|context| context.awaits_worker());
         let limits_calls = waits_for_slot || limits.are_set;
         let limits_bytes = limits_calls || is_forwarded;

@@ -3,21 +3,24 @@
 use crate::{
     ErrorKind, Executed, RpcError,
     call::{StreamingCall, UnaryCall},
-    slots::{Rank, priority_of, priority_of_stream},
+    slots::{priority_of, priority_of_stream},
     sys::runtime::Instant,
+    waiting::Rank,
 };
 
 /// The properties of a call that matter while it waits.
 #[derive(Clone, Copy, Debug)]
 pub struct Waiter {
-    pub(super) method_id: u64,
-    pub(super) method: &'static str,
+    pub(in crate::session::calling) method_id: u64,
+    pub(in crate::session::calling) method: &'static str,
     /// Whether the call is a streaming one.
     pub is_stream: bool,
-    pub(super) rank: Rank,
+    pub(in crate::session::calling) rank: Rank,
     /// The deadline for the wait.
     pub starts_by: Instant,
-    pub(super) ends_by: Option<Instant>,
+    pub(in crate::session::calling) ends_by: Option<Instant>,
+    /// Whether the call may succeed elsewhere. It then leaves the line although its caller has not given up.
+    pub(super) has_alternative: bool,
 }
 
 impl Waiter {
@@ -30,6 +33,7 @@ impl Waiter {
             rank: Rank::new(priority_of(&call.metadata), call.started_at()),
             starts_by: call.deadline,
             ends_by: Some(call.deadline),
+            has_alternative: false,
         }
     }
 
@@ -43,6 +47,7 @@ impl Waiter {
             rank: Rank::new(priority, call.timeline.started_at()),
             starts_by: call.start_deadline,
             ends_by: call.deadline,
+            has_alternative: false,
         }
     }
 
@@ -57,10 +62,16 @@ impl Waiter {
         Self { rank: Rank { since, ..self.rank }, ..self }
     }
 
+    /// Returns the waiter of a call that also waits in another line, or already runs at a worker.
+    #[must_use]
+    pub fn with_alternative(self) -> Self {
+        Self { has_alternative: true, ..self }
+    }
+
     pub(super) fn expired(&self) -> RpcError {
         let kind = if self.is_stream { "streaming" } else { "unary" };
         let message = format!(
-            "deadline exceeded in the queue: all servers were at their limit of slots, or at \
+            "deadline exceeded in the queue: all servers were overloaded, at their limit of slots, or at \
              `with_max_{kind}_calls_per_connection`; add workers, or increase that limit"
         );
         RpcError::new(ErrorKind::DeadlineExceeded, Executed::No, message)

@@ -10,7 +10,7 @@ use std::{
 
 use bytes::Bytes;
 
-use super::{Exchange, Lane, tasks_dropped};
+use super::{Exchange, Lane, marks::Marks, tasks_dropped};
 use crate::{
     RpcError,
     call::Response,
@@ -30,6 +30,7 @@ pub(crate) struct Driver {
     reader: FrameReader,
     exchange: Exchange,
     load_reports: LoadReports,
+    marks: Marks,
     /// A batch that the carrier has not accepted yet.
     unsent: Bytes,
     /// Fires when the first call may have expired.
@@ -50,9 +51,16 @@ impl Driver {
             reader: FrameReader::default(),
             exchange: Exchange::default(),
             load_reports,
+            marks: Marks::new(),
             unsent,
             timer: None,
         }
+    }
+
+    /// Returns the driver for the first lane of its connection.
+    pub(crate) fn of_first_lane(mut self) -> Self {
+        self.marks.is_first_lane = true;
+        self
     }
 
     /// Runs until the lane fails or the server ends it. All calls of the lane have ended when this method returns.
@@ -69,6 +77,7 @@ impl Driver {
 
     /// Sends requests and receives responses. Returns the error that ends the lane.
     fn poll_drive(&mut self, cx: &mut task::Context<'_>) -> Poll<RpcError> {
+        self.marks.begin_turn(&self.lane.permits, cx);
         let mut read = self.read(cx);
         if !self.unsent.is_empty() {
             // The carrier may have been blocked for a long time. With the current time, the lane withdraws expired
@@ -88,6 +97,7 @@ impl Driver {
             if has_expired {
                 return Poll::Ready(self.read_to_end(Path::expired_error(), cx));
             }
+            self.marks.after_exchange(&mut self.exchange, &self.lane.permits, cx);
             let sent = match self.poll_write(cx) {
                 Poll::Ready(Err(error)) => return Poll::Ready(self.read_to_end(error, cx)),
                 Poll::Ready(Ok(sent)) => sent,
@@ -149,6 +159,7 @@ impl Driver {
                         self.exchange.responses.push((head.call_id, Response::from_frame(head, message)));
                     }
                     FrameKind::Load => *load = Some(read_load(&payload)?),
+                    FrameKind::Mark => self.marks.on_echo(&self.lane.permits),
                     FrameKind::Void => {}
                     _ => return Err(kind.unexpected()),
                 }

@@ -31,6 +31,8 @@ pub(crate) struct Pending {
     freed: usize,
     /// The earliest time at which a call may expire.
     earliest: Option<Instant>,
+    /// The position of the last request that was given up since the last call to [`Pending::take_given_up`].
+    given_up: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -224,6 +226,7 @@ impl Pending {
                 continue;
             };
             if slot.timers.deadline <= now {
+                self.given_up = self.given_up.max(Some(slot.position));
                 let (executed, left) = slot.give_up(taken);
                 wakers.extend(slot.caller.complete(Err(deadline_exceeded(executed))));
                 expired(id as u32, left);
@@ -237,9 +240,14 @@ impl Pending {
         }
     }
 
-    /// Returns whether more than one id is in use.
-    pub(crate) fn has_several(&self) -> bool {
-        self.slots.len() - self.free.len() > 1
+    /// Returns the number of ids in use.
+    pub(crate) fn len(&self) -> usize {
+        self.slots.len() - self.free.len()
+    }
+
+    /// Returns the position of the last request whose call has expired or was cancelled, and forgets it.
+    pub(crate) fn take_given_up(&mut self) -> Option<u64> {
+        self.given_up.take()
     }
 
     /// Returns the time at which [`Pending::expire`] must be called next.
@@ -256,6 +264,7 @@ impl Pending {
             self.release(id);
             return CancelAction::Nothing;
         }
+        self.given_up = self.given_up.max(Some(slot.position));
         if slot.position >= taken {
             let position = slot.position;
             slot.is_outstanding = false;

@@ -12,8 +12,10 @@ use crate::{
     RpcError,
     call::Response,
     interceptors::RunningAttempt,
+    proto::Status,
     session::calling::{ConnectionHealth, admission::Lease},
     sys::runtime::{Instant, Sleep, sleep_until},
+    waiting::Stopwatch,
 };
 
 /// The future of a response. Dropping it cancels the call.
@@ -36,6 +38,8 @@ enum State<'a> {
     Intercepted(Box<Self>, Box<RunningAttempt>),
     /// A call that holds a slot until its response arrives.
     InSlot(Box<Self>, Option<Box<Lease>>),
+    /// A call whose duration tells the queue that it has waited in which calls can still finish.
+    Measured(Box<Self>, Box<Stopwatch>),
 }
 
 /// A call with its own timer, because the connection's runtime may be busy, or may not be running.
@@ -77,6 +81,12 @@ impl<'a> ResponseFuture<'a> {
         lease.on_sent();
         let call = mem::replace(&mut self.0, State::Taken);
         self.0 = State::InSlot(Box::new(call), Some(Box::new(lease)));
+    }
+
+    /// Stops `stopwatch` when the call ends.
+    pub(crate) fn measure(&mut self, stopwatch: Stopwatch) {
+        let call = mem::replace(&mut self.0, State::Taken);
+        self.0 = State::Measured(Box::new(call), Box::new(stopwatch));
     }
 
     /// Waits for the response. Returns `None` if the method stalls first, or `wake_at` passes. The call continues.
@@ -139,7 +149,7 @@ impl State<'_> {
     fn is_large(&self) -> bool {
         match self {
             Self::Large(_) => true,
-            Self::Intercepted(call, _) | Self::InSlot(call, _) => call.is_large(),
+            Self::Intercepted(call, _) | Self::InSlot(call, _) | Self::Measured(call, _) => call.is_large(),
             _ => false,
         }
     }
@@ -153,6 +163,13 @@ impl State<'_> {
             Self::InSlot(call, lease) => call.poll(cx).map(|result| {
                 if let (Some(lease), Ok(response)) = (lease.take(), &result) {
                     lease.end(response.status);
+                }
+                result
+            }),
+            Self::Measured(call, stopwatch) => call.poll(cx).map(|result| {
+                if result.as_ref().is_ok_and(|response| matches!(response.status, Status::Ok | Status::Application(_)))
+                {
+                    stopwatch.finish();
                 }
                 result
             }),

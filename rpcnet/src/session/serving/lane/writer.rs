@@ -12,7 +12,7 @@ use crate::{
     RpcError,
     carrier::{SendStream, quic::SentBuffers},
     limits::{CallCharge, MemoryReservation, Resource, Use},
-    proto::{FrameBuffer, put_load},
+    proto::{FrameBuffer, FrameKind, put_frame, put_load},
     service::Reply,
     session::serving::{Session, response_queue::CompletedCalls},
 };
@@ -90,6 +90,11 @@ impl<'a> Writer<'a> {
         let message = reply.message.as_slice();
         self.message_bytes += message.len();
         reply.head(call_id).put(self.out.end(), message);
+    }
+
+    /// Adds the echo of a client's mark to the batch.
+    pub(super) fn put_echo(&mut self) {
+        put_frame(self.out.end(), FrameKind::Mark, &[]);
     }
 
     /// Moves the responses and permits of calls to the batch. The writer takes over their memory.

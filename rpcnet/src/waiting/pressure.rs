@@ -1,0 +1,108 @@
+//! Learns from the callers that give up whether a queue is overloaded, and how long they wait.
+
+use std::{mem, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+
+use crate::sys::runtime::Instant;
+
+/// The way by which a call tells its queue that it was lost after its start.
+#[derive(Clone, Debug)]
+pub(crate) struct Feedback {
+    pub(super) pressure: Arc<Mutex<Pressure>>,
+    pub(super) since: Instant,
+}
+
+impl Feedback {
+    /// Records that the call was stopped. It is a loss of the queue if it has waited longer than it has run.
+    ///
+    /// A stopped call makes room at once. So if all calls start too late, none is left to be lost while it waits.
+    pub(crate) fn on_stopped(&self, started_at: Instant) {
+        let now = Instant::now();
+        if started_at.saturating_duration_since(self.since) > now - started_at {
+            self.pressure.lock().on_loss(now, now - self.since, true);
+        }
+    }
+}
+
+/// The recent losses of a queue. A loss is a call that was cancelled, or has expired, because of its wait.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Pressure {
+    level: Level,
+    /// Each loss adds [`LOSS_POINTS`].
+    points: u32,
+    /// Whether a call has started since the last loss. So neither a stall nor a cancelled batch begins an overload.
+    has_moved: bool,
+    /// The number of waiting calls at the last start. Losses come in waves of that length, so it adds to [`POINTS_MAX`].
+    waiting: u32,
+    /// Whether calls arrive with much less time than others, as the later steps of a handler do.
+    pub(super) has_later_steps: bool,
+    /// The age at which the oldest call was last given up.
+    patience: Option<Duration>,
+    /// The end of all effects, unless another call is lost.
+    lasts_until: Option<Instant>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Level {
+    #[default]
+    Normal,
+    /// Each start takes a point, and the overload ends with the last one.
+    Overloaded,
+}
+
+impl Pressure {
+    /// Records a call that was given up at this `age`.
+    pub(super) fn on_loss(&mut self, now: Instant, age: Duration, is_oldest: bool) {
+        if !self.lasts(now) {
+            *self = Self::default();
+        }
+        self.lasts_until = self.lasts_until.max(Some(now + age));
+        if is_oldest {
+            self.patience = Some(age);
+        }
+        if mem::take(&mut self.has_moved) || self.level == Level::Overloaded {
+            self.points = (self.points + LOSS_POINTS).min(POINTS_MAX.saturating_add(self.waiting));
+        }
+        if self.points >= LOSSES_OF_OVERLOAD * LOSS_POINTS {
+            self.level = Level::Overloaded;
+        }
+    }
+
+    pub(super) fn on_start(&mut self, waiting: usize) {
+        self.waiting = u32::try_from(waiting).unwrap_or(u32::MAX);
+        self.has_moved = true;
+        if self.level == Level::Overloaded {
+            self.points -= 1;
+            if self.points == 0 {
+                *self = Self::default();
+            }
+        }
+    }
+
+    pub(super) fn is_overloaded(&self, now: Instant) -> bool {
+        self.level == Level::Overloaded && self.lasts(now)
+    }
+
+    /// Returns when the caller of a call from `since` will probably give up. A call that has clearly outlasted the others
+    /// has a more patient caller.
+    pub(super) fn given_up_at(&self, since: Instant, now: Instant) -> Option<Instant> {
+        let patience = self.patience.filter(|_| self.is_overloaded(now))?;
+        Some(since + patience).filter(|end| now <= *end + patience / TOLERANCE_PART)
+    }
+
+    fn lasts(&self, now: Instant) -> bool {
+        self.lasts_until.is_some_and(|end| now <= end)
+    }
+}
+
+const LOSSES_OF_OVERLOAD: u32 = 8;
+
+/// An overload lasts while more than one call is lost for this many that start. The order itself causes fewer losses in
+/// a closed loop that fits its timeout, so it cannot prolong an overload.
+const LOSS_POINTS: u32 = 4;
+
+const POINTS_MAX: u32 = 2 * LOSSES_OF_OVERLOAD * LOSS_POINTS;
+
+/// The timers of callers may be late by their patience divided by this number.
+const TOLERANCE_PART: u32 = 8;
