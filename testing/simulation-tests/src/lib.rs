@@ -13,6 +13,7 @@ pub mod heavy;
 mod ledger;
 mod link;
 pub mod ordinary;
+pub mod overload;
 mod pause;
 mod plan;
 pub mod rolling_update;

@@ -11,6 +11,7 @@ mod logins;
 mod long_path;
 mod nodes;
 mod outages;
+mod overload;
 mod own_slot;
 mod poison;
 mod real_time;

@@ -1,0 +1,210 @@
+//! An overloaded server keeps succeeding, and recovers at once.
+
+use std::{error::Error, sync::Arc, time::Duration};
+
+use futures::future::join_all;
+use rpcnet::{
+    ServerBuilder,
+    health::HealthClient,
+    interceptors::{ConcurrencyLimit, Interceptor, RateLimit},
+    prelude::*,
+};
+use rpcnet_cluster::TestCluster;
+use simulation_tests::overload::{Bottleneck, Plan, Route, run};
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, sleep},
+};
+
+const ROUTES: [Route; 6] = [Route::Direct, Route::Cluster, Route::Director, Route::Chain, Route::Twice, Route::Gateway];
+const LOADS: [f64; 4] = [0.8, 1.3, 2.0, 5.0];
+
+/// Failures may last for this many timeouts after an overload.
+const RECOVERY_MAX: f64 = 2.0;
+
+/// Returns the smallest share of the capacity, or of a lower load, that must succeed.
+fn bar(plan: Plan) -> f64 {
+    match (plan.bottleneck, plan.route) {
+        (Bottleneck::Uplink | Bottleneck::Downlink, _) | (_, Route::Twice) => 0.7,
+        (Bottleneck::LearnedSlots, _) => 0.8,
+        _ => 0.9,
+    }
+}
+
+/// A gateway's channel has no link. Two calls in a row need fixed slots and a true deadline, as FAILURES.md states.
+fn is_covered(plan: &Plan) -> bool {
+    match plan.route {
+        Route::Gateway => !plan.bottleneck.is_link(),
+        Route::Twice => matches!(plan.bottleneck, Bottleneck::Slots | Bottleneck::SlowerQueries),
+        _ => true,
+    }
+}
+
+/// Runs a bottleneck with these routes and loads.
+#[expect(clippy::print_stdout, reason = "`--nocapture` shows the figures of each plan")]
+fn check(bottleneck: Bottleneck, runs: impl IntoIterator<Item = (Route, f64)>) {
+    let plans = runs.into_iter().map(|(route, load)| Plan { bottleneck, route, load });
+    let misses = plans.filter(is_covered).filter(|&plan| {
+        let figures = run(plan);
+        println!("{plan:?}: {figures:.2?}");
+        figures.successes < bar(plan) * plan.load.min(1.0) || figures.recovery > RECOVERY_MAX
+    });
+    let misses = Vec::from_iter(misses);
+    assert!(misses.is_empty(), "{misses:?}");
+}
+
+macro_rules! bottlenecks {
+    ($($name:ident: $bottleneck:ident, $runs:expr;)*) => {$(
+        mod $name {
+            use super::*;
+
+            #[test]
+            fn keeps_succeeding() {
+                check(Bottleneck::$bottleneck, $runs);
+            }
+
+            #[test]
+            #[ignore = "takes a minute; `.ci/release overload` runs it"]
+            fn keeps_succeeding_on_all_routes_at_all_loads() {
+                check(Bottleneck::$bottleneck, ROUTES.into_iter().flat_map(|route| LOADS.map(|load| (route, load))));
+            }
+        }
+    )*};
+}
+
+bottlenecks! {
+    pool_with_slots: Slots, [(Route::Gateway, 2.0), (Route::Twice, 2.0)];
+    pool_with_slower_queries: SlowerQueries, [(Route::Director, 5.0)];
+    pool_with_impatient_callers: ImpatientCallers, [(Route::Cluster, 1.3)];
+    pool_with_learned_slots: LearnedSlots, [(Route::Direct, 2.0)];
+    uplink: Uplink, [(Route::Direct, 2.0)];
+    downlink: Downlink, [(Route::Cluster, 2.0)];
+}
+
+#[rpcnet::service]
+trait Shop {
+    /// Needs a connection of the pool for 100 ms.
+    async fn query(&self);
+    async fn poll(&self);
+    async fn version(&self) -> u32;
+    async fn watch(&self) -> impl Stream<Item = u32>;
+}
+
+struct Database(Arc<Semaphore>);
+
+impl Shop for Database {
+    async fn query(&self) {
+        let connection = Arc::clone(&self.0).acquire_owned().await;
+        let query = tokio::spawn(async move {
+            sleep(ms(100)).await;
+            drop(connection);
+        });
+        query.await.expect("no panic");
+    }
+
+    async fn poll(&self) {
+        std::future::pending().await
+    }
+
+    async fn version(&self) -> u32 {
+        1
+    }
+
+    async fn watch(&self) -> impl Stream<Item = u32> {
+        rpcnet::stream::iter([1])
+    }
+}
+
+const fn ms(count: u64) -> Duration {
+    Duration::from_millis(count)
+}
+
+/// Runs `test` with a server of a pool of ten connections, and a client with 1,000 permits.
+fn with_shop<I: Interceptor>(
+    prepare: fn(ServerBuilder) -> ServerBuilder<I>,
+    test: impl AsyncFnOnce(&Server, Client) -> Result<(), Box<dyn Error>> + 'static,
+) {
+    TestCluster::builder().with_seed(1).run(async move |cluster| {
+        let node = cluster.node();
+        let config = node.server_config().with_max_unary_calls_per_connection(1000).build()?;
+        let server = prepare(Server::builder(config)).health("1");
+        let server = server.service(ShopServer::new(Database(Semaphore::new(10).into()))).start().await?;
+        test(&server, Client::connect(node.addr_of(node.name()), node.client_config().build()?).await?).await
+    });
+}
+
+#[test]
+fn backlog_of_one_method_delays_no_other_method_of_its_client() {
+    with_shop(std::convert::identity, async |_, client| {
+        let (shop, health) = (ShopClient::new(client.clone()), HealthClient::new(client));
+        let backlog = tokio::spawn(join_all((0..2000).map(|_| shop.query())));
+        sleep(ms(500)).await;
+        let start = Instant::now();
+        health.server_info().await?;
+        for version in join_all((0..20).map(|_| shop.version())).await {
+            version?;
+        }
+        assert!(start.elapsed() < ms(1000), "{:?}", start.elapsed());
+        Ok(backlog.await?.into_iter().collect::<Result<(), _>>()?)
+    });
+}
+
+#[test]
+fn probes_pass_the_limits_of_a_server() {
+    let limited = |server: ServerBuilder| {
+        server.interceptor(ConcurrencyLimit::refuse_above(1)).interceptor(RateLimit::per_ip(1, 1))
+    };
+    with_shop(limited, async |_, client| {
+        let (shop, health) = (ShopClient::new(client.clone()), HealthClient::new(client));
+        tokio::spawn(shop.poll());
+        sleep(ms(100)).await;
+        shop.version().await.expect_err("both limits are reached");
+        health.server_info().await?;
+        Ok(health.ready().await.map(drop)?)
+    });
+}
+
+#[test]
+fn server_advises_slots_for_a_pool_and_not_for_long_polls() {
+    with_shop(std::convert::identity, async |server, _| {
+        let shop = ShopClient::new(server.channel()).with_timeout(ms(1000));
+        for _ in 0..800 {
+            tokio::spawn(shop.query());
+            tokio::spawn(shop.poll());
+            sleep(ms(5)).await;
+        }
+        let advised = || server.monitor().methods().into_iter().filter(|it| it.needs_slots).map(|it| it.name);
+        assert_eq!(Vec::from_iter(advised()), ["Shop.query"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn learned_slots_hold_back_neither_long_polls_nor_a_batch() {
+    with_shop(
+        |server| server.learned_slots(["Shop"]),
+        async |server, _| {
+            let shop = ShopClient::new(server.channel());
+            for _ in 0..3 {
+                join_all((0..50).map(|_| shop.with_timeout(ms(1000)).poll())).await;
+            }
+            let start = Instant::now();
+            join_all((0..100).map(|_| shop.query())).await.into_iter().collect::<Result<(), _>>()?;
+            assert!(start.elapsed() < ms(1100), "{:?}", start.elapsed());
+            Ok(())
+        },
+    );
+}
+
+#[test]
+fn learned_slots_need_unary_methods_without_other_slots() {
+    TestCluster::builder().run(async |cluster| {
+        for (name, problem) in [("Shop.watch", "only unary calls"), ("Shop.query", "two pools"), ("Shp", "has no")] {
+            let server = Server::builder(cluster.node().server_config().build()?);
+            let server = server.service(ShopServer::new(Database(Semaphore::new(1).into())));
+            let error = server.slots(1, ["Shop.query"]).learned_slots([name]).start().await.expect_err("invalid");
+            assert!(error.to_string().contains(problem), "{error}");
+        }
+        Ok(())
+    });
+}
