@@ -57,6 +57,7 @@ chapters! {
     daemons_and_plugins: "daemons-and-plugins.md",
     streaming: "streaming.md",
     models: "models.md",
+    overload: "overload.md",
     batching: "batching.md",
     errors: "errors.md",
     evolution: "evolution.md",
