@@ -56,6 +56,8 @@ struct Polls {
     /// The number of polls for which there are cores.
     limit: usize,
     in_time: LearnedLimit,
+    /// The longest time that a recent call had, and when it was seen.
+    longest_time: Option<(Duration, Instant)>,
 }
 
 /// The permission for one poll.
@@ -83,6 +85,7 @@ impl Cores {
                 blocked: 0,
                 limit: workers,
                 in_time: LearnedLimit::new(MEMORY),
+                longest_time: None,
             }),
             next_check: AsyncMutex::new(Instant::now()),
             oldest: AsyncMutex::new(()),
@@ -180,6 +183,19 @@ impl Cores {
 }
 
 impl Polls {
+    /// Returns the ending of a poll that `took` so long. It is too late only if it would be for all recent callers, so
+    /// that the short timeout of one limits no other.
+    fn ending(&mut self, took: Duration, (arrival, deadline): (Instant, Instant), now: Instant) -> Ending {
+        let own = deadline - arrival;
+        let longer = self.longest_time.filter(|(time, seen_at)| *time > own && now - *seen_at < *time);
+        let (time, _) = *self.longest_time.insert(longer.unwrap_or((own, now)));
+        match took {
+            _ if now <= deadline => Ending::InTime { took, time: Some(own) },
+            _ if took > time / 2 => Ending::TooLate { time },
+            _ => Ending::Other,
+        }
+    }
+
     fn computing(&self) -> usize {
         self.threads.len().saturating_sub(self.blocked)
     }
@@ -200,14 +216,10 @@ impl Drop for Core {
     fn drop(&mut self) {
         let mut polls = self.cores.polls.lock();
         if let Some((thread, began_at)) = self.poll {
-            if let Some((arrival, deadline)) = self.lifetime.filter(|_| polls.blocked > 0) {
-                let (now, time, running) = (Instant::now(), deadline - arrival, self.cores.queue.used());
-                let ending = match now - began_at {
-                    took if now <= deadline => Ending::InTime { took, time: Some(time) },
-                    took if took > time / 2 => Ending::TooLate { time },
-                    _ => Ending::Other,
-                };
-                polls.in_time.record(ending, running, now);
+            if let Some(lifetime) = self.lifetime.filter(|_| polls.blocked > 0) {
+                let now = Instant::now();
+                let ending = polls.ending(now - began_at, lifetime, now);
+                polls.in_time.record(ending, self.cores.queue.used(), now);
             }
             if let Some(position) = polls.threads.iter().position(|other| *other == thread) {
                 polls.threads.swap_remove(position);
@@ -229,3 +241,20 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 /// The number of permits for each blocked thread while cores are idle. The next handlers will probably block, too, and
 /// 200 of them start within seven checks.
 const GROWTH: usize = 2;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn poll_is_too_late_only_if_it_is_for_the_most_patient_recent_caller() {
+        let in_time = LearnedLimit::new(MEMORY);
+        let mut polls = Polls { threads: Vec::new(), blocked: 1, limit: 1, in_time, longest_time: None };
+        let (start, took) = (Instant::now(), Duration::from_secs(2));
+        let mut is_late = |arrival: u64, timeout: u64| {
+            let [arrival, deadline] = [arrival, arrival + timeout].map(|time| start + Duration::from_secs(time));
+            matches!(polls.ending(took, (arrival, deadline), arrival + took), Ending::TooLate { .. })
+        };
+        assert_eq!([is_late(0, 1), is_late(1, 10), is_late(2, 1), is_late(20, 1)], [true, false, false, true]);
+    }
+}

@@ -214,9 +214,13 @@ impl ReplyFuture {
         self.polls.is_some()
     }
 
-    /// Describes the call for a queue. A handler that has started is never too late, because others may wait for it.
+    /// Describes the call for a queue. Handlers that have started take turns, and are never too late, because others
+    /// may wait for them.
     pub(super) fn applicant(&self, priority: i16) -> Applicant {
-        let ends_by = self.context.deadline_instant().filter(|_| !self.has_started());
+        if self.has_started() {
+            return Applicant::patient();
+        }
+        let ends_by = self.context.deadline_instant();
         Applicant { rank: Rank::new(priority, self.queued_at), ends_by, duration: Arc::clone(&self.route.duration) }
     }
 

@@ -5,7 +5,8 @@ use std::{collections::VecDeque, time::Duration};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::time::Instant;
 
-use super::{Borrower, Claim, Holder, Rank, ledger::Ledger};
+use super::{Borrower, Claim, Holder, ledger::Ledger};
+use crate::waiting::Rank;
 
 /// The slots and the claim in an offer or a demand.
 type Frame = (u32, Option<Claim>);

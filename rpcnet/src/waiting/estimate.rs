@@ -15,16 +15,25 @@ pub(crate) struct Estimate(Mutex<Option<Smoothed>>);
 struct Smoothed {
     mean: Duration,
     deviation: Duration,
+    /// Whether any handler has returned. The first one replaces an estimate from stopped calls.
+    has_returned: bool,
 }
 
 impl Estimate {
     /// Records a call whose handler has returned.
     pub(crate) fn record(&self, duration: Duration) {
+        self.add(duration, true);
+    }
+
+    fn add(&self, duration: Duration, is_returned: bool) {
         let mut known = self.0.lock();
-        let Smoothed { mean, deviation } = known.unwrap_or(Smoothed { mean: duration, deviation: Duration::ZERO });
+        let first = Smoothed { mean: duration, deviation: Duration::ZERO, has_returned: is_returned };
+        let Smoothed { mean, deviation, has_returned } =
+            known.filter(|known| known.has_returned || !is_returned).unwrap_or(first);
         *known = Some(Smoothed {
             mean: (mean * 7 + duration) / 8,
             deviation: (deviation * 3 + mean.abs_diff(duration)) / 4,
+            has_returned,
         });
     }
 
@@ -37,7 +46,7 @@ impl Estimate {
             Some(mean) if duration > mean => duration.min(2 * self.upper()),
             Some(_) => return,
         };
-        self.record(counted + counted / 2);
+        self.add(counted + counted / 2, false);
     }
 
     /// Returns `None` until a call was recorded.
@@ -47,7 +56,7 @@ impl Estimate {
 
     /// Returns a duration that few calls exceed. The eighth allows for the server's earlier deadline.
     pub(crate) fn upper(&self) -> Duration {
-        self.0.lock().map_or(Duration::ZERO, |Smoothed { mean, deviation }| mean + (4 * deviation).max(mean / 8))
+        self.0.lock().map_or(Duration::ZERO, |Smoothed { mean, deviation, .. }| mean + (4 * deviation).max(mean / 8))
     }
 }
 
@@ -98,6 +107,14 @@ mod tests {
         // Each call gets as much time as the estimate asks for, and needs three times the usual one.
         (0..6).for_each(|_| estimate.record_stopped(estimate.upper()));
         assert!(estimate.upper() > 3 * usual, "{estimate:?}");
+    }
+
+    #[test]
+    fn first_returned_call_replaces_an_estimate_from_stopped_ones() {
+        let (estimate, usual) = (Estimate::default(), Duration::from_millis(100));
+        estimate.record_stopped(1000 * usual);
+        estimate.record(usual);
+        assert_eq!(estimate.mean(), Some(usual));
     }
 
     #[test]

@@ -87,9 +87,13 @@ impl<K: Copy + Ord> Lines<K> {
     }
 
     fn next_line(&self) -> Option<K> {
-        let first = self.lines.values().filter_map(Order::first).min()?;
+        // Peers always take turns, and can be thousands.
+        let heads = self.lines.values().take_while(|_| !self.overtakes_after.is_zero()).filter_map(Order::first);
+        let first = heads.min();
         let may_go = |head: Position| {
-            head == first || head.0.since.saturating_duration_since(first.0.since) >= self.overtakes_after
+            first.is_none_or(|first| {
+                head == first || head.0.since.saturating_duration_since(first.0.since) >= self.overtakes_after
+            })
         };
         let after_last =
             self.lines.range((self.last_served.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));

@@ -51,10 +51,11 @@ class Estimate:
     def record_stopped(self, duration: float) -> None:
         """Records a call that was stopped. If it has outlasted the mean, it counts with 1.5 times its duration.
 
-        The estimate could otherwise not rise beyond the time that calls have left at their start.
+        The estimate could otherwise not rise beyond the time that calls have left at their start. A single call that
+        hangs counts only like one that is twice as slow as expected.
         """
         if self.mean is not None and duration > self.mean:
-            self.record(1.5 * duration)
+            self.record(1.5 * min(duration, 2 * self.upper()))
 
     def upper(self) -> float:
         """Returns a duration that few calls exceed."""

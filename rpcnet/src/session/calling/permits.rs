@@ -128,7 +128,13 @@ impl CallPermits {
     /// Returns a permit if one is free, and no call waits.
     #[inline]
     pub(crate) fn try_acquire(&self) -> Option<CallPermit<'_>> {
-        (!self.is_closed() && self.issue(self.free_up_to.load(Ordering::SeqCst))).then(|| CallPermit(self))
+        let issue = || self.issue(self.free_up_to.load(Ordering::SeqCst));
+        let after_review = || {
+            // A cluster goes elsewhere instead of waiting, so nothing else would move the window, or end the hold.
+            self.change(|_| ());
+            issue()
+        };
+        (!self.is_closed() && (issue() || self.is_held() && after_review())).then(|| CallPermit(self))
     }
 
     /// Counts another permit, unless none is free or `issued` has reached `limit`.

@@ -4,7 +4,7 @@
 //! between their requests, which the server echoes between its responses. The delay of an echo is the time that calls
 //! spend in buffers, in both directions. It includes no wait of a handler.
 //!
-//! Nothing is limited until a call is lost in these buffers. The connection then keeps only enough calls in transit to
+//! Nothing is limited until calls keep being lost in these buffers. The connection then keeps only enough calls in transit to
 //! leave no capacity idle. The others wait for their [permits](super::permits), where they are ordered.
 
 use std::time::Duration;
@@ -21,7 +21,19 @@ pub(super) struct Transit {
     unanswered: usize,
     /// The delay of an echo without a queue of this connection. `None` until the server has shown that it echoes marks.
     base: Option<Duration>,
+    suspicion: Suspicion,
     hold: Option<Hold>,
+}
+
+/// The evidence of a queue. After a pause, calls are lost too, but the late echoes arrive all at once.
+#[derive(Clone, Copy, Debug, Default)]
+enum Suspicion {
+    #[default]
+    None,
+    /// A call was lost in the buffers.
+    Loss,
+    /// A late echo has followed at this time, so the buffers move.
+    Moving(Instant),
 }
 
 /// The limit of an overloaded connection.
@@ -29,6 +41,9 @@ pub(super) struct Transit {
 struct Hold {
     /// The calls that may be in transit. `None` while the buffers drain, so that the base delay can be measured.
     window: Option<u64>,
+    /// The calls per second with which the buffers have drained.
+    drain_rate: f64,
+    began_at: Instant,
     /// The delay at which a call was lost.
     fatal_delay: Duration,
     /// When a call last had to wait.
@@ -51,14 +66,15 @@ impl Transit {
         match self.window() {
             None => u64::MAX,
             // Lanes drain at different times, so one echo says nothing about the others.
-            Some(_) if self.is_draining() && self.unanswered > 0 => 0,
-            Some(window) => self.confirmed + window,
+            Some(_) if self.draining_since().is_some() && self.unanswered > 0 => 0,
+            // With one mark at the end of a whole window, the link would be idle until its echo.
+            Some(window) => (self.confirmed + window).min(self.marked + window.div_ceil(STEPS)),
         }
     }
 
-    /// Returns whether each lane should send a mark after its last request.
-    pub(super) fn is_draining(&self) -> bool {
-        self.hold.as_ref().is_some_and(|hold| hold.window.is_none())
+    /// Returns the start of a hold whose buffers still drain. Each lane then sends one mark after its requests.
+    pub(super) fn draining_since(&self) -> Option<Instant> {
+        self.hold.as_ref().filter(|hold| hold.window.is_none()).map(|hold| hold.began_at)
     }
 
     fn window(&self) -> Option<u64> {
@@ -67,8 +83,7 @@ impl Transit {
 
     /// Returns whether the window needs a mark after so many `calls`, to move on.
     pub(super) fn needs_mark(&self, calls: u64) -> bool {
-        let unmarked = calls.saturating_sub(self.marked);
-        self.window().is_some_and(|window| unmarked > 0 && (unmarked >= window / STEPS || calls >= self.limit()))
+        calls > self.marked && calls >= self.limit()
     }
 
     /// Records a mark that follows so many `calls`.
@@ -83,8 +98,17 @@ impl Transit {
     /// Records that a call was given up, although `mark` was sent before it and has no echo yet.
     pub(super) fn on_loss_behind(&mut self, mark: &Mark, now: Instant) {
         let delay = now.saturating_duration_since(mark.sent_at);
-        if self.hold.is_none() && self.base.is_some_and(|base| is_queue(delay, base)) {
-            self.hold = Some(Hold { window: None, fatal_delay: delay, needed_at: now });
+        if self.hold.is_some() || !self.base.is_some_and(|base| is_queue(delay, base)) {
+            return;
+        }
+        match self.suspicion {
+            Suspicion::None => self.suspicion = Suspicion::Loss,
+            Suspicion::Moving(since) if now >= since + NOISE_TIME => {
+                self.suspicion = Suspicion::None;
+                self.hold =
+                    Some(Hold { window: None, drain_rate: 0.0, began_at: now, fatal_delay: delay, needed_at: now });
+            }
+            Suspicion::Loss | Suspicion::Moving(_) => {}
         }
     }
 
@@ -98,21 +122,42 @@ impl Transit {
         }
     }
 
-    pub(super) fn on_echo(&mut self, mark: &Mark, now: Instant) {
+    /// Records the echo of a mark. `round_trip` is the shortest one of the path.
+    pub(super) fn on_echo(&mut self, mark: &Mark, round_trip: Duration, now: Instant) {
         self.confirmed = self.confirmed.max(mark.calls);
         let delay = now.saturating_duration_since(mark.sent_at);
         self.unanswered -= 1;
         // Without a queue, a longer delay means that the path has changed.
         let is_unloaded = mark.is_unloaded;
-        let base = self.base.filter(|_| !is_unloaded).map_or(delay, |base| base.min(delay));
+        let base = if is_unloaded { delay } else { self.base.unwrap_or(round_trip).min(delay) };
         self.base = Some(base);
+        self.suspicion = match self.suspicion {
+            _ if !is_queue(delay, base) => Suspicion::None,
+            Suspicion::Loss => Suspicion::Moving(now),
+            other => other,
+        };
         // If the delay stays without these calls, holding them back does not help.
         self.hold.take_if(|hold| is_unloaded && !is_queue(hold.fatal_delay, base));
-        let Some(hold) = self.hold.as_mut().filter(|hold| hold.window.is_some() || is_unloaded) else { return };
-        let target = base + (hold.fatal_delay / QUEUE_PART).min(QUEUE_TIME_MAX);
+        if let Some(hold) = &mut self.hold {
+            hold.on_echo(mark, delay, base);
+        }
+    }
+}
+
+impl Hold {
+    fn on_echo(&mut self, mark: &Mark, delay: Duration, base: Duration) {
+        let target = base + (self.fatal_delay / QUEUE_PART).min(QUEUE_TIME_MAX);
         let fitting = (mark.in_transit as f64 * target.div_duration_f64(delay).min(GROWTH_MAX)).ceil() as u64;
-        let window = hold.window.unwrap_or(WINDOW_MIN);
-        hold.window = Some(if delay > target { window.min(fitting) } else { window.max(fitting) }.max(WINDOW_MIN));
+        let window = match self.window {
+            None if !mark.is_unloaded => {
+                return self.drain_rate = mark.in_transit as f64 / delay.max(target).as_secs_f64();
+            }
+            None => fitting.max((self.drain_rate * target.as_secs_f64()) as u64),
+            Some(window) if delay > target => window.min(fitting),
+            // An echo can overtake the responses of earlier calls, so a single quick one must not double the window.
+            Some(window) => fitting.clamp(window, window + window.div_ceil(STEPS)),
+        };
+        self.window = Some(window.max(WINDOW_MIN));
     }
 }
 
@@ -154,39 +199,52 @@ mod tests {
     }
 
     impl Busy {
-        /// Returns a connection that has had one echo, and has then lost a call behind a mark of age `delay`.
-        fn after_loss(delay: Duration) -> Self {
+        /// Returns a connection that has had one echo. Two marks then take `delay`, with a loss behind each.
+        fn after_losses(delay: Duration, between_echoes: Duration) -> Self {
             let mut busy = Self { transit: Transit::default(), calls: 0, now: Instant::now() };
             busy.round(3, ROUND_TRIP);
-            busy.calls += 100;
-            let mark = busy.transit.mark(busy.calls, busy.now);
-            busy.now += delay;
-            busy.transit.on_loss_behind(&mark, busy.now);
-            busy.transit.on_echo(&mark, busy.now);
+            let marks = [1000, 2000].map(|calls| busy.transit.mark(calls, busy.now));
+            (busy.calls, busy.now) = (2000, busy.now + delay);
+            for mark in marks {
+                busy.transit.on_loss_behind(&mark, busy.now);
+                busy.transit.on_echo(&mark, ROUND_TRIP, busy.now);
+                busy.now += between_echoes;
+            }
             busy
+        }
+
+        fn overloaded() -> Self {
+            Self::after_losses(TIMEOUT, NOISE_TIME)
         }
 
         fn round(&mut self, calls: u64, delay: Duration) {
             self.calls += calls;
             let mark = self.transit.mark(self.calls, self.now);
             self.now += delay;
-            self.transit.on_echo(&mark, self.now);
+            self.transit.on_echo(&mark, ROUND_TRIP, self.now);
         }
     }
 
     #[test]
     fn window_settles_where_calls_wait_for_an_eighth_of_their_time() {
-        let mut busy = Busy::after_loss(TIMEOUT);
+        let mut busy = Busy::overloaded();
         for _ in 0..20 {
             let window = busy.transit.window().expect("the hold lasts");
             busy.round(window, ROUND_TRIP.max(Duration::from_millis(window)));
         }
-        assert!(busy.transit.window().is_some_and(|window| window.abs_diff(270) <= 1), "{:?}", busy.transit);
+        assert!(busy.transit.window().is_some_and(|window| window.abs_diff(280) <= 5), "{:?}", busy.transit);
+    }
+
+    #[test]
+    fn first_window_fits_the_rate_at_which_the_buffers_have_drained() {
+        let mut busy = Busy::overloaded();
+        busy.round(1, ROUND_TRIP);
+        assert!(busy.transit.window().is_some_and(|window| window > 200), "{:?}", busy.transit);
     }
 
     #[test]
     fn hold_ends_if_the_delay_has_another_cause() {
-        let mut busy = Busy::after_loss(TIMEOUT);
+        let mut busy = Busy::overloaded();
         assert_eq!(busy.transit.window(), Some(WINDOW_MIN));
         busy.round(WINDOW_MIN, TIMEOUT);
         assert_eq!(busy.transit.limit(), u64::MAX);
@@ -194,7 +252,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn hold_ends_when_no_call_has_waited_for_a_while() {
-        let mut busy = Busy::after_loss(TIMEOUT);
+        let mut busy = Busy::overloaded();
         for has_waiting_calls in [true, false] {
             tokio::time::advance(2 * UNNEEDED_TIME).await;
             busy.transit.review_hold(has_waiting_calls);
@@ -203,8 +261,9 @@ mod tests {
     }
 
     #[test]
-    fn quick_cancellation_and_a_server_without_echoes_hold_nothing_back() {
-        assert_eq!(Busy::after_loss(2 * ROUND_TRIP).transit.limit(), u64::MAX);
+    fn quick_cancellations_a_pause_and_a_server_without_echoes_hold_nothing_back() {
+        assert_eq!(Busy::after_losses(ROUND_TRIP, NOISE_TIME / 2).transit.limit(), u64::MAX);
+        assert_eq!(Busy::after_losses(TIMEOUT, Duration::ZERO).transit.limit(), u64::MAX);
         let (mut transit, now) = (Transit::default(), Instant::now());
         let mark = transit.mark(100, now);
         transit.on_loss_behind(&mark, now + TIMEOUT);

@@ -159,7 +159,7 @@ impl Driver {
                         self.exchange.responses.push((head.call_id, Response::from_frame(head, message)));
                     }
                     FrameKind::Load => *load = Some(read_load(&payload)?),
-                    FrameKind::Mark => self.marks.on_echo(&self.lane.permits),
+                    FrameKind::Mark => self.marks.on_echo(&self.lane.permits, self.lane.path.min_rtt()),
                     FrameKind::Void => {}
                     _ => return Err(kind.unexpected()),
                 }

@@ -2,7 +2,7 @@
 //!
 //! [`Transit`]: crate::session::calling::transit::Transit
 
-use std::{collections::VecDeque, task, time::Duration};
+use std::{collections::VecDeque, mem, task, time::Duration};
 
 use super::Exchange;
 use crate::{
@@ -15,10 +15,10 @@ use crate::{
 pub(super) struct Marks {
     /// The marks without an echo, each with its position in the lane's data. The server echoes them in order.
     unanswered: VecDeque<(u64, Mark)>,
-    /// The time and the position of the last mark.
     last_at: Instant,
-    last_position: u64,
-    /// Whether an echo has let calls start in this poll of the driver. They have not sent their requests yet.
+    /// The last hold for which a mark has followed the requests of this lane.
+    marked_hold: Option<Instant>,
+    /// Whether a mark or an echo may have let calls start in this poll of the driver. They have not sent their requests yet.
     has_started_calls: bool,
     /// Whether this is the lane that carries the calls of a hold.
     pub(super) is_first_lane: bool,
@@ -29,7 +29,7 @@ impl Marks {
         Self {
             unanswered: VecDeque::new(),
             last_at: Instant::now(),
-            last_position: 0,
+            marked_hold: None,
             has_started_calls: false,
             is_first_lane: false,
         }
@@ -79,11 +79,16 @@ impl Marks {
             return;
         }
         let mark = permits.with_transit(|transit, calls| {
-            let is_last = transit.is_draining() && exchange.taken > self.last_position;
-            (is_routine || is_last || self.is_first_lane && transit.needs_mark(calls)).then(|| transit.mark(calls, now))
+            // Callbacks pass a hold, so marks for each of their batches would keep the buffers from ever draining.
+            let is_own = match transit.draining_since() {
+                None => is_routine,
+                hold => mem::replace(&mut self.marked_hold, hold) != hold,
+            };
+            (is_own || self.is_first_lane && transit.needs_mark(calls)).then(|| transit.mark(calls, now))
         });
         if let Some(mark) = mark {
-            (self.last_at, self.last_position) = (now, exchange.taken);
+            self.last_at = now;
+            self.has_started_calls = permits.is_held();
             self.unanswered.push_back((exchange.taken, mark));
             put_frame(&mut exchange.batch, FrameKind::Mark, &[]);
         }
@@ -97,10 +102,10 @@ impl Marks {
         }
     }
 
-    pub(super) fn on_echo(&mut self, permits: &CallPermits) {
+    pub(super) fn on_echo(&mut self, permits: &CallPermits, round_trip: Duration) {
         if let Some((_, mark)) = self.unanswered.pop_front().filter(|_| !cfg!(browser)) {
             self.has_started_calls = permits.is_held();
-            permits.with_transit(|transit, _| transit.on_echo(&mark, Instant::now()));
+            permits.with_transit(|transit, _| transit.on_echo(&mark, round_trip, Instant::now()));
         }
     }
 }
