@@ -36,12 +36,18 @@ pub(crate) struct Options {
     #[arg(long, exclusive = true)]
     pub(crate) codecs: bool,
     /// Measures only the shares of rpcnet's busiest task and of shared locks in its CPU time. Needs perf and root.
-    #[arg(long, group = "study", conflicts_with_all = COMPARISON_OPTIONS)]
+    #[arg(long, group = "study", conflicts_with_all = COMPARISON_OPTIONS, conflicts_with = "plot")]
     pub(crate) serial: bool,
-    /// Measures only rpcnet and tonic at three times their capacity, on these routes [default: all]. Needs root.
+    /// Measures only rpcnet and tonic beyond their capacity, on these routes [default: all]. Needs root.
     #[arg(long, group = "study", conflicts_with_all = COMPARISON_OPTIONS, value_name = "ROUTES")]
     #[arg(value_delimiter = ',', num_args = 0.., default_missing_values = ["direct", "dial-in"])]
     pub(crate) overload: Option<Vec<Route>>,
+    /// The rows of `--overload` to measure [default: all].
+    #[arg(long, requires = "overload", value_delimiter = ',')]
+    pub(crate) rows: Option<Vec<OverloadRow>>,
+    /// The loads that `--overload` offers, as multiples of the capacity.
+    #[arg(long, requires = "overload", value_delimiter = ',', value_parser = load, default_value = "3")]
+    pub(crate) loads: Vec<f64>,
     /// Measures only how long clients wait on emulated links with delay, a rate and loss. Needs root.
     #[arg(long, group = "study", conflicts_with_all = ["quick", "growth", "baseline", "json", "parts", "veth", "systems"])]
     pub(crate) links: bool,
@@ -89,7 +95,7 @@ pub(crate) struct Options {
     pub(crate) idle_connections: usize,
 }
 
-const COMPARISON_OPTIONS: [&str; 7] = ["quick", "growth", "baseline", "json", "plot", "parts", "rounds"];
+const COMPARISON_OPTIONS: [&str; 6] = ["quick", "growth", "baseline", "json", "parts", "rounds"];
 
 impl Options {
     /// Returns the selected systems that are rpcnet over QUIC or TCP.
@@ -105,6 +111,29 @@ pub(crate) enum Route {
     Direct,
     /// A director forwards the calls to a worker that has connected to it.
     DialIn,
+}
+
+/// The resource that `--overload` exhausts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum OverloadRow {
+    /// The server's CPU, with a handler that runs inline.
+    Echo,
+    /// The server's CPU, with a handler that runs as a task.
+    #[value(name = "compute-200us")]
+    ShortCompute,
+    /// The server's CPU, with a handler that runs off the runtime's workers.
+    #[value(name = "compute-2ms")]
+    LongCompute,
+    /// A pool of connections inside the handler.
+    Pool,
+    /// The pool, with a slot for each connection. Only for rpcnet.
+    PoolSlots,
+    /// The pool, with learned slots. Only for rpcnet.
+    PoolLearned,
+    /// An emulated link, with large requests.
+    Uplink,
+    /// An emulated link, with large responses.
+    Downlink,
 }
 
 /// A part of the comparison.
@@ -275,6 +304,15 @@ pub(crate) struct ServeArgs {
     /// Makes the handler yield once, in place of waiting for a backend.
     #[arg(long)]
     pub(crate) yields: bool,
+    /// Makes the handler query a pool with this many connections.
+    #[arg(long)]
+    pub(crate) pool: Option<usize>,
+    /// Limits the concurrent calls, with rpcnet's slots or with tower's layers around tonic.
+    #[arg(long)]
+    pub(crate) limit: Option<usize>,
+    /// Lets rpcnet learn the number of slots.
+    #[arg(long, conflicts_with = "limit")]
+    pub(crate) learned_slots: bool,
     /// Forwards all calls to workers that dial in.
     #[arg(long)]
     pub(crate) director: bool,
@@ -301,9 +339,15 @@ pub(crate) struct OverloadArgs {
     /// The total number of calls in flight while the capacity is measured.
     #[arg(long)]
     pub(crate) in_flight: usize,
-    /// Bytes of an echo, or microseconds of a computation.
+    /// Bytes of a payload, or microseconds of a computation.
     #[arg(long)]
     pub(crate) size: u64,
+    /// The offered load, as a multiple of the capacity.
+    #[arg(long, value_parser = load)]
+    pub(crate) load: f64,
+    /// Fails a call at once if this many are in flight.
+    #[arg(long)]
+    pub(crate) limit: Option<usize>,
     /// The duration of the overload in seconds.
     #[arg(long, value_parser = seconds)]
     pub(crate) seconds: Duration,
@@ -439,6 +483,12 @@ fn seconds(text: &str) -> Result<Duration, String> {
     Duration::try_from_secs_f64(seconds).map_err(|error| error.to_string())
 }
 
+/// Parses a multiple of the capacity.
+fn load(text: &str) -> Result<f64, String> {
+    let load = text.parse().ok().filter(|load: &f64| load.is_finite() && *load > 0.0);
+    load.ok_or_else(|| "expected a positive number".to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -447,6 +497,12 @@ mod tests {
     fn the_command_line_is_valid() {
         use clap::CommandFactory;
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn loads_must_be_positive_and_finite() {
+        assert_eq!(load("1.3"), Ok(1.3));
+        assert!(["0", "-1", "inf", "NaN", "high"].into_iter().all(|text| load(text).is_err()));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! An ordinary service: a handler that waits for its backend, and a stream of tokens. All systems run this code.
 
 use std::net::SocketAddr;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
@@ -9,6 +9,7 @@ use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, StreamExt};
 use redis::aio::MultiplexedConnection;
 use serde::{Deserialize, Serialize};
+use tokio::sync::Semaphore;
 
 use crate::systems::Caller;
 
@@ -90,6 +91,8 @@ pub(crate) enum Backend {
     Redis(MultiplexedConnection),
     /// Lets the handler wait without a task or a lock of its own.
     Yield,
+    /// The connections to a simulated database. A query keeps its connection even if its call ends.
+    Pool(Arc<Semaphore>),
     /// Another server, which answers the query.
     Next(Box<dyn Fn(Query) -> BoxFuture<'static, Result<Page>> + Send + Sync>),
 }
@@ -98,6 +101,10 @@ impl Backend {
     pub(crate) async fn redis(address: SocketAddr) -> Result<Self> {
         let client = redis::Client::open(format!("redis://{address}"))?;
         Ok(Self::Redis(client.get_multiplexed_async_connection().await.context("connecting to Redis")?))
+    }
+
+    pub(crate) fn pool(connections: usize) -> Self {
+        Self::Pool(Arc::new(Semaphore::new(connections)))
     }
 
     pub(crate) fn next(client: impl Caller) -> Self {
@@ -112,6 +119,9 @@ impl Backend {
         BACKEND.set(self).map_err(|_| anyhow!("a server has only one backend"))
     }
 }
+
+/// The average duration of a query in a [`Backend::Pool`].
+const QUERY_MS: u64 = 20;
 
 static BACKEND: OnceLock<Backend> = OnceLock::new();
 
@@ -128,6 +138,15 @@ async fn try_find(query: Query) -> Result<Page> {
         None => {}
         Some(Backend::Yield) => tokio::task::yield_now().await,
         Some(Backend::Redis(redis)) => redis::cmd("GET").arg(query.customer).exec_async(&mut redis.clone()).await?,
+        Some(Backend::Pool(pool)) => {
+            let connection = Arc::clone(pool).acquire_owned().await?;
+            let duration = pause(QUERY_MS, query.customer);
+            let running = tokio::spawn(async move {
+                tokio::time::sleep(duration).await;
+                drop(connection);
+            });
+            running.await?;
+        }
         Some(Backend::Next(next)) => return next(query).await,
     }
     let article = |id| Article { id, title: query.text.clone(), price: 19.9, in_stock: true };

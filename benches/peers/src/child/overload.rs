@@ -7,11 +7,13 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{check, connect_many, setup};
 use crate::cli::{OverloadArgs, Work};
 use crate::message::{Message, payload};
+use crate::service::Query;
 use crate::systems::{Caller, Setup, System};
 
 /// The results of an overload. Rates are calls per second.
@@ -37,11 +39,11 @@ pub(super) async fn run<S: System>(args: &OverloadArgs) -> Result<OverloadReport
 
     let setup = Setup { timeout: Some(TIMEOUT), ..setup(&args.common) };
     let clients = connect_many::<S>(&args.server, &setup, args.connections).await?;
-    let tally = Arc::new(Tally::new());
+    let tally = Arc::new(Tally::new(args.limit));
     let half = args.seconds / 2;
-    open_loop(&clients, args, OVERLOAD * capacity, half, &tally).await;
+    open_loop(&clients, args, args.load * capacity, half, &tally).await;
     let (middle, successful_earlier) = (tally.start.elapsed(), tally.successful.load(Ordering::Relaxed));
-    open_loop(&clients, args, OVERLOAD * capacity, half, &tally).await;
+    open_loop(&clients, args, args.load * capacity, half, &tally).await;
     let (end, successful) = (tally.start.elapsed(), tally.successful.load(Ordering::Relaxed));
     let offered = tally.started.load(Ordering::Relaxed);
 
@@ -93,11 +95,15 @@ async fn open_loop(clients: &[impl Caller], args: &OverloadArgs, rate: f64, dura
 }
 
 async fn call(client: &mut impl Caller, work: Work, size: u64, id: u64) -> Result<()> {
-    if work == Work::Compute {
-        return client.compute(size).await;
-    }
-    let response = client.echo(Message { id, payload: payload(size) }).await?;
-    check((id, size as usize), (response.id, response.payload.len()))
+    let message = || Message { id, payload: payload(size) };
+    let received = match work {
+        Work::Compute => return client.compute(size).await,
+        Work::Find => (client.find(Query::of(id)).await?.customer, size as usize),
+        Work::Upload => (id, client.upload(message()).await? as usize),
+        Work::Download => (id, client.download(size).await?.payload.len()),
+        _ => client.echo(message()).await.map(|response| (response.id, response.payload.len()))?,
+    };
+    check((id, size as usize), received)
 }
 
 /// The outcomes of the calls of the open loops.
@@ -107,17 +113,23 @@ struct Tally {
     successful: AtomicU64,
     /// The start of the last call that failed or was slow, after `start`.
     last_bad_start_ms: AtomicU64,
+    /// The client's limit. Unlike tower's `ConcurrencyLimit`, it also covers the transfer of a response's body.
+    permits: Option<Semaphore>,
 }
 
 impl Tally {
-    fn new() -> Self {
+    fn new(limit: Option<usize>) -> Self {
         let (started, successful, last_bad_start_ms) = Default::default();
-        Self { start: Instant::now(), started, successful, last_bad_start_ms }
+        Self { start: Instant::now(), started, successful, last_bad_start_ms, permits: limit.map(Semaphore::new) }
     }
 
     async fn record(&self, call: impl Future<Output = Result<()>>) {
         let start = Instant::now();
         self.started.fetch_add(1, Ordering::Relaxed);
+        let call = async {
+            let _permit = self.permits.as_ref().map(Semaphore::try_acquire).transpose()?;
+            call.await
+        };
         // tonic's own timeout does not include the wait in its client's buffer.
         let is_successful = matches!(timeout(TIMEOUT, call).await, Ok(Ok(()))) && start.elapsed() <= TIMEOUT;
         self.successful.fetch_add(u64::from(is_successful), Ordering::Relaxed);
@@ -127,8 +139,7 @@ impl Tally {
     }
 }
 
-/// The offered loads, as multiples of the capacity.
-const OVERLOAD: f64 = 3.0;
+/// The load after the overload, as a multiple of the capacity.
 const NORMAL_LOAD: f64 = 0.3;
 
 const TIMEOUT: Duration = Duration::from_millis(500);

@@ -8,13 +8,14 @@ use anyhow::Result;
 use super::{Ready, runtime, say, setup, task_samples};
 use crate::cli::ServeArgs;
 use crate::service::Backend;
-use crate::systems::System;
+use crate::systems::{Limit, Setup, System};
 
 /// Runs the server until the process is killed.
 pub(super) fn run<S: System>(args: &ServeArgs) -> Result<()> {
     let runtime = runtime(args.common.flavor, S::server_threads())?;
     runtime.block_on(async {
-        let setup = setup(&args.common);
+        let limit = args.limit.map(Limit::Fixed).or(args.learned_slots.then_some(Limit::Learned));
+        let setup = Setup { limit, ..setup(&args.common) };
         if let Some(redis) = args.redis {
             Backend::redis(redis).await?.install()?;
         }
@@ -23,6 +24,9 @@ pub(super) fn run<S: System>(args: &ServeArgs) -> Result<()> {
         }
         if !args.worker.is_empty() {
             S::balance(&args.worker, &setup).await?.install()?;
+        }
+        if let Some(connections) = args.pool {
+            Backend::pool(connections).install()?;
         }
         if args.yields {
             Backend::Yield.install()?;

@@ -44,6 +44,11 @@ impl Bench {
         self.progress.set_message(what);
     }
 
+    /// Prints an intermediate result above the progress bar.
+    pub(super) fn note(&self, line: &str) {
+        self.progress.suspend(|| eprintln!("{line}"));
+    }
+
     /// Advances the progress bar.
     pub(super) fn done(&self) {
         self.progress.inc(1);

@@ -39,7 +39,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         return serial::run(options, plan.arrangement, &Bench::new(options, &plan)?);
     }
     if let Some(routes) = &options.overload {
-        return overload::run(options, routes, plan.arrangement, &Bench::new(options, &plan)?);
+        return overload::run(options, routes, plan.arrangement, Bench::new(options, &plan)?);
     }
     if options.links {
         return links::run(options, plan.arrangement, Bench::new(options, &plan)?);

@@ -93,9 +93,9 @@ impl Drop for Network {
 
 fn ip(arguments: &str) -> Result<()> {
     let output = Command::new("ip").args(arguments.split(' ')).output();
-    let output = output.context("cannot run `ip`: --veth and --links need iproute2")?;
+    let output = output.context("cannot run `ip`: --veth, --links and --overload need iproute2")?;
     let reason = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "`ip {arguments}` failed: {}. --veth and --links need root", reason.trim());
+    ensure!(output.status.success(), "`ip {arguments}` failed: {}. Network namespaces need root", reason.trim());
     Ok(())
 }
 

@@ -152,6 +152,17 @@ pub(crate) struct Setup {
     pub(crate) layers: Option<Layers>,
     /// The timeout of rpcnet's and tonic's calls. `None` for the default.
     pub(crate) timeout: Option<Duration>,
+    /// The limit of concurrent calls at the server, for rpcnet and tonic.
+    pub(crate) limit: Option<Limit>,
+}
+
+/// A server's limit of concurrent calls.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Limit {
+    /// rpcnet has this many slots for `find`. tonic refuses further calls of any method.
+    Fixed(usize),
+    /// rpcnet learns the number of slots for `find`.
+    Learned,
 }
 
 /// The name of a system.

@@ -15,7 +15,7 @@ use rpcnet_admin::Metrics;
 use rpcnet_cluster::{ClusterChannel, ClusterClient, DialIn, DialInWorkers, Filter, StaticWorkers};
 use serde::{Deserialize, Serialize};
 
-use super::{Caller, Setup, System};
+use super::{Caller, Limit, Setup, System};
 use crate::certificates::SERVER_NAME;
 use crate::cli::Layers;
 use crate::message::{Items, Message, compute, payload};
@@ -126,6 +126,14 @@ fn client_config<C: Over>(setup: &Setup) -> Result<ClientConfig> {
     Ok(config.build()?)
 }
 
+fn with_slots(builder: ServerBuilder, setup: &Setup) -> ServerBuilder {
+    match setup.limit {
+        None => builder,
+        Some(Limit::Fixed(count)) => builder.slots(count, ["Echo.find"]),
+        Some(Limit::Learned) => builder.learned_slots(["Echo.find"]),
+    }
+}
+
 /// Adds a method that makes `server` connect to the port in the request, on the caller's host.
 fn with_dial(builder: ServerBuilder, server: &'static OnceLock<Server>, config: ClientConfig) -> ServerBuilder {
     builder.register("dial", move |port| {
@@ -164,6 +172,7 @@ impl<C: Over> System for Rpcnet<C> {
         if C::IS_REVERSE {
             builder = with_dial(builder, slot, client_config::<C>(setup)?);
         }
+        let builder = with_slots(builder, setup);
         let server = match setup.layers {
             None => builder.service(service).start().await?,
             Some(Layers::Interceptor) => builder.interceptor(read_metadata).service(service).start().await?,
@@ -208,7 +217,7 @@ impl<C: Over> System for Rpcnet<C> {
 
     async fn dial_in(director: SocketAddr, setup: &Setup) -> Result<()> {
         let builder = Server::builder(ServerConfig::without_port().build()?).service(EchoServer::new(Handler));
-        let server = Box::leak(Box::new(builder.start().await?));
+        let server = Box::leak(Box::new(with_slots(builder, setup).start().await?));
         let worker = DialIn::new("worker", client_config::<C>(setup)?).with_director(target::<C>(director, setup));
         Ok(worker.start(server)?)
     }

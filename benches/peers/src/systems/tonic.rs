@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 use std::time::Instant;
 
-use anyhow::{Context, Error, Result, ensure};
+use anyhow::{Context, Error, Result, bail, ensure};
 use futures::stream::BoxStream;
-use futures::{Stream, StreamExt, stream};
+use futures::{FutureExt, Stream, StreamExt, stream};
 use metrics::Histogram;
 use rpcnet_admin::Metrics;
 use tonic::service::interceptor::InterceptedService;
@@ -13,9 +13,11 @@ use tonic::service::{LayerExt, Routes};
 use tonic::transport::server::TcpIncoming;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity, Server, ServerTlsConfig};
 use tonic::{Request, Response, Status};
+use tower::limit::GlobalConcurrencyLimitLayer;
+use tower::load_shed::LoadShedLayer;
 use tower::util::MapFutureLayer;
 
-use super::{Caller, Setup, System, tls};
+use super::{Caller, Limit, Setup, System, tls};
 use crate::certificates::SERVER_NAME;
 use crate::cli::Layers;
 use crate::message::{Items, Message, Micros, Size, compute, payload};
@@ -98,9 +100,21 @@ fn serve(mut server: Server, setup: &Setup) -> Result<SocketAddr> {
             Routes::new(layer.named_layer(InterceptedService::new(service, read_metadata)))
         }
     };
-    let server = server.tls_config(ServerTlsConfig::new().identity(identity))?.add_routes(routes);
+    let mut server = server.tls_config(ServerTlsConfig::new().identity(identity))?;
+    let serving = match setup.limit {
+        Some(Limit::Fixed(calls)) => server
+            // By default, a burst of cancelled calls closes the connection.
+            .http2_max_pending_accept_reset_streams(Some(STREAMS_MAX as usize))
+            .layer(LoadShedLayer::new())
+            .layer(GlobalConcurrencyLimitLayer::new(calls))
+            .add_routes(routes)
+            .serve_with_incoming(incoming)
+            .boxed(),
+        Some(Limit::Learned) => bail!("tonic cannot learn a limit"),
+        None => server.add_routes(routes).serve_with_incoming(incoming).boxed(),
+    };
     tokio::spawn(async move {
-        if let Err(error) = server.serve_with_incoming(incoming).await {
+        if let Err(error) = serving.await {
             eprintln!("tonic's server stopped: {error}");
         }
     });

@@ -31,6 +31,11 @@ type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
 
 /// Draws the panels in two columns, with a legend below them.
 pub(super) fn draw(path: &Path, panels: &[Panel]) -> Result<()> {
+    draw_up_to(path, panels, f64::MIN_POSITIVE)
+}
+
+/// Draws the panels with scales that reach at least `top`.
+pub(super) fn draw_up_to(path: &Path, panels: &[Panel], top: f64) -> Result<()> {
     let systems = systems(panels);
     let columns = panels.len().clamp(1, 2);
     let rows = panels.len().div_ceil(columns);
@@ -39,11 +44,16 @@ pub(super) fn draw(path: &Path, panels: &[Panel]) -> Result<()> {
     let size = (u32::try_from(width)?, u32::try_from(height + LEGEND_HEIGHT)?);
     let area = SVGBackend::new(path, size).into_drawing_area();
     area.fill(&WHITE)?;
-    let (top, bottom) = area.split_vertically(height);
-    for (panel, place) in panels.iter().zip(top.split_evenly((rows, columns))) {
-        draw_panel(&place, panel, &systems)?;
+    let (upper, bottom) = area.split_vertically(height);
+    for (panel, place) in panels.iter().zip(upper.split_evenly((rows, columns))) {
+        draw_panel(&place, panel, &systems, top)?;
     }
     draw_legend(&bottom, &systems)?;
+    let mut bars = panels.iter().flat_map(|panel| &panel.groups).flat_map(|group| &group.bars);
+    if bars.any(|bar| bar.value.min < bar.value.max) {
+        let note = "bars: medians of the rounds; lines: their range";
+        bottom.draw(&Text::new(note, (MARGIN, 22), style(14, HPos::Left)))?;
+    }
     area.present()?;
     Ok(())
 }
@@ -61,8 +71,8 @@ impl Panel {
     }
 }
 
-fn draw_panel(area: &Area<'_>, panel: &Panel, systems: &[&str]) -> Result<()> {
-    let scale = f64::from(BOTTOM - TOP) / panel.highest();
+fn draw_panel(area: &Area<'_>, panel: &Panel, systems: &[&str], top: f64) -> Result<()> {
+    let scale = f64::from(BOTTOM - TOP) / panel.highest().max(top);
     let height = |value: f64| BOTTOM - (value * scale).round() as i32;
     area.draw(&Text::new(panel.title.as_str(), (MARGIN, TITLE), style(17, HPos::Left)))?;
     let right = panel.width() - MARGIN;
@@ -91,8 +101,6 @@ fn draw_legend(area: &Area<'_>, systems: &[&str]) -> Result<()> {
         area.draw(&Text::new(*system, (x + 18, 0), style(15, HPos::Left)))?;
         x += 40 + 8 * i32::try_from(system.len())?;
     }
-    let note = "bars: medians of the rounds; lines: their range";
-    area.draw(&Text::new(note, (MARGIN, 22), style(14, HPos::Left)))?;
     Ok(())
 }
 

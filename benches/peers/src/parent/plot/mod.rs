@@ -9,6 +9,7 @@ use anyhow::{Context, Result};
 use self::bars::{Bar, Group, Panel};
 use super::links::Waits;
 use super::measure::{Measured, Outcome};
+use super::overload::Goodput;
 use super::plan::{Cell, Section};
 use super::report::{large, records, size};
 use super::stats::{Merit, Spread, calls_per_second, calls_per_server_cpu_second, spread};
@@ -40,6 +41,24 @@ pub(super) fn write_links(folder: &Path, rows: &[Waits]) -> Result<()> {
     };
     let path = folder.join("links.svg");
     bars::draw(&path, &Vec::from_iter(rows.iter().map(panel))).with_context(|| format!("drawing {}", path.display()))
+}
+
+/// Writes the chart of the overloads, with a group for each load. All panels have the same scale.
+pub(super) fn write_overload(folder: &Path, results: &[Goodput]) -> Result<()> {
+    std::fs::create_dir_all(folder).with_context(|| format!("making {}", folder.display()))?;
+    let bar = |result: &Goodput| Bar { label: result.contender.to_owned(), value: Spread::of(&[result.share]) };
+    let group = |results: &[Goodput]| Group {
+        label: format!("at load {}", results[0].load),
+        bars: results.iter().map(bar).collect(),
+    };
+    let panel = |results: &[Goodput]| Panel {
+        title: format!("{}: successful / capacity", results[0].title),
+        groups: results.chunk_by(|a, b| a.load == b.load).map(group).collect(),
+    };
+    let panels = Vec::from_iter(results.chunk_by(|a, b| a.title == b.title).map(panel));
+    let top = results.iter().map(|result| result.share).fold(1.0, f64::max);
+    let path = folder.join("overload.svg");
+    bars::draw_up_to(&path, &panels, top).with_context(|| format!("drawing {}", path.display()))
 }
 
 /// Returns the ordinary service and the tokens beside rpcnet's best case, if all of them were measured.
