@@ -63,7 +63,8 @@ impl Gate {
                 () = poll_fn(|cx| context.poll_cancelled(cx)), if route.cancellable => None,
                 () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => None,
             };
-            let stopwatch = permit.is_some().then(|| Stopwatch::start(Some(Arc::clone(&route.duration_as_task)), None));
+            let chosen_at = permit.as_ref().and_then(|permit| permit.chosen_at);
+            let stopwatch = chosen_at.map(|at| Stopwatch::since(at, Some(Arc::clone(&route.duration_as_task)), None));
             application.spawn(start(permit, call).map(move |()| {
                 if let Some(mut stopwatch) = stopwatch.filter(|_| !context.is_past_deadline()) {
                     stopwatch.finish();

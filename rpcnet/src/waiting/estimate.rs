@@ -70,8 +70,9 @@ pub(crate) struct Stopwatch {
 }
 
 impl Stopwatch {
-    pub(crate) fn start(estimate: Option<Arc<Estimate>>, feedback: Option<Feedback>) -> Self {
-        Self { started_at: Instant::now(), estimate, feedback }
+    /// Measures a call that its queue has chosen at `started_at`.
+    pub(crate) fn since(started_at: Instant, estimate: Option<Arc<Estimate>>, feedback: Option<Feedback>) -> Self {
+        Self { started_at, estimate, feedback }
     }
 
     /// Records that the call's handler has returned.

@@ -32,6 +32,8 @@ impl Applicant {
 pub(crate) struct Lines<K> {
     /// None of them is empty.
     lines: BTreeMap<K, Order<Parked>>,
+    /// When each call was chosen whose task has not noticed that yet. On a busy runtime, this takes a while.
+    chosen: BTreeMap<Position, Instant>,
     last_served: Option<K>,
     /// A call overtakes only those of other lines that are at least this much older.
     overtakes_after: Duration,
@@ -48,7 +50,7 @@ pub(crate) type Place<K> = (K, Position);
 
 impl<K: Copy + Ord> Lines<K> {
     pub(crate) fn new(overtakes_after: Duration) -> Self {
-        Self { lines: BTreeMap::new(), last_served: None, overtakes_after }
+        Self { lines: BTreeMap::new(), chosen: BTreeMap::new(), last_served: None, overtakes_after }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -62,10 +64,10 @@ impl<K: Copy + Ord> Lines<K> {
         ((key, position), line.feedback(position))
     }
 
-    /// Returns `Ready` when the call at this place has been chosen.
-    pub(crate) fn poll_chosen(&mut self, (key, position): Place<K>, cx: &task::Context<'_>) -> Poll<()> {
+    /// Waits until the call at this place is chosen, and returns the time of the choice.
+    pub(crate) fn poll_chosen(&mut self, (key, position): Place<K>, cx: &task::Context<'_>) -> Poll<Instant> {
         let Some(parked) = self.lines.get_mut(&key).and_then(|line| line.get_mut(position)) else {
-            return Poll::Ready(());
+            return Poll::Ready(self.chosen.remove(&position).unwrap_or_else(Instant::now));
         };
         parked.waker.clone_from(cx.waker());
         Poll::Pending
@@ -73,17 +75,17 @@ impl<K: Copy + Ord> Lines<K> {
 
     /// Removes a call whose caller no longer wants it. Returns `false` if it had been chosen.
     pub(crate) fn give_up(&mut self, (key, position): Place<K>) -> bool {
-        self.change(key, |line| line.give_up(position)).is_some()
+        self.chosen.remove(&position).is_none() && self.change(key, |line| line.give_up(position)).is_some()
     }
 
     /// Removes the next call, and returns its task.
     pub(crate) fn choose(&mut self, caution: Caution) -> Option<Waker> {
         let key = self.next_line()?;
         self.last_served = Some(key);
-        let start = |line: &mut Order<Parked>| {
-            line.start(line.next(Instant::now(), caution, &|parked| parked.duration.upper())?)
-        };
-        self.change(key, start).map(|parked| parked.waker)
+        let now = Instant::now();
+        let position = self.lines.get(&key)?.next(now, caution, &|parked| parked.duration.upper())?;
+        self.chosen.insert(position, now);
+        self.change(key, |line| line.start(position)).map(|parked| parked.waker)
     }
 
     fn next_line(&self) -> Option<K> {

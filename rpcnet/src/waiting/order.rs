@@ -133,7 +133,7 @@ impl<T> Order<T> {
         let choice = Choice { order: self, pressure, now, duration, last };
         let with_spare = is_overloaded.then(|| choice.oldest_in_time(first, Spare::Needed)).flatten();
         with_spare
-            .map(|oldest| choice.most_urgent_from(oldest))
+            .map(|oldest| if pressure.has_later_steps { choice.most_urgent_from(oldest) } else { oldest })
             .or_else(|| choice.oldest_in_time(first, Spare::None))
             .or_else(|| self.waiting.range(..=last).next_back().map(|(position, _)| *position))
     }
@@ -176,7 +176,7 @@ impl<T> Choice<'_, T> {
     /// Returns `oldest`, or a recent call with an earlier end that it can still reach.
     fn most_urgent_from(&self, oldest: Position) -> Position {
         let calls = self.order.waiting.range(oldest..=self.last);
-        let candidates = calls.clone().take(1).chain(calls.rev().take(CHECKED_CALLS_MAX));
+        let candidates = calls.clone().take(1).chain(calls.rev().take(URGENT_CALLS_MAX));
         let in_time =
             candidates.filter(|(position, entry)| self.lacking_time(position, entry, Spare::Borrowed).is_zero());
         let ends = in_time.map(|(position, entry)| (self.end_of(position, entry), *position));
@@ -203,8 +203,11 @@ impl<T> Choice<'_, T> {
 }
 
 /// How many calls a search checks in a row, and how often it then skips ahead. They bound the work for each start.
-const CHECKED_CALLS_MAX: usize = 64;
-const SEARCHES_MAX: usize = 2;
+const CHECKED_CALLS_MAX: usize = 16;
+const SEARCHES_MAX: usize = 4;
+
+/// How many of the newest calls can go first because they are urgent.
+const URGENT_CALLS_MAX: usize = 64;
 
 /// In an overload, a call should have its whole time divided by this number to spare.
 const SPARE_PART: u32 = 8;

@@ -5,6 +5,7 @@ use std::{future::poll_fn, sync::Arc, task::Waker, time::Duration};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::{Applicant, Caution, Feedback, Lines, Place};
+use crate::sys::runtime::Instant;
 
 /// Permits for calls that wait in one line for each `K`.
 #[derive(Debug)]
@@ -24,8 +25,9 @@ pub(crate) struct Ticket<K: Copy + Ord> {
     semaphore: Arc<Semaphore<K>>,
     /// `None` once the ticket is known to be a permit.
     place: Option<Place<K>>,
-    /// `None` unless the call has had to wait.
+    /// Both are `None` unless the call has had to wait.
     pub(crate) feedback: Option<Feedback>,
+    pub(crate) chosen_at: Option<Instant>,
 }
 
 impl<K: Copy + Ord> Semaphore<K> {
@@ -47,18 +49,23 @@ impl<K: Copy + Ord> Semaphore<K> {
     }
 
     pub(crate) fn try_acquire(self: &Arc<Self>) -> Option<Ticket<K>> {
-        self.0.lock().take_permit().then(|| Ticket { semaphore: Arc::clone(self), place: None, feedback: None })
+        self.0.lock().take_permit().then(|| Ticket {
+            semaphore: Arc::clone(self),
+            place: None,
+            feedback: None,
+            chosen_at: None,
+        })
     }
 
     /// Joins a line at once, and returns a future that waits for a permit. Dropping it gives up the place.
     pub(crate) fn acquire(self: &Arc<Self>, key: K, applicant: Applicant) -> impl Future<Output = Ticket<K>> + use<K> {
         let mut state = self.0.lock();
         let (place, feedback) = (!state.take_permit()).then(|| state.lines.join(key, applicant)).unzip();
-        let mut ticket = Ticket { semaphore: Arc::clone(self), place, feedback };
+        let mut ticket = Ticket { semaphore: Arc::clone(self), place, feedback, chosen_at: None };
         async move {
             if let Some(place) = place {
-                poll_fn(|cx| ticket.semaphore.0.lock().lines.poll_chosen(place, cx)).await;
-                ticket.place = None;
+                let chosen_at = poll_fn(|cx| ticket.semaphore.0.lock().lines.poll_chosen(place, cx)).await;
+                (ticket.place, ticket.chosen_at) = (None, Some(chosen_at));
             }
             ticket
         }

@@ -259,8 +259,9 @@ impl Connection {
             }
             None => timeout_at(call.deadline, permits.acquire(&Waiter::unary(call))).await,
         };
-        let (permit, feedback) = acquired.map_err(|_| expired_unsent())?.map_err(|_| self.rejection_error())?;
-        Ok((permit, Some(Stopwatch::start(Some(permits.duration_of(call.method_id)), Some(feedback)))))
+        let (permit, chosen_at, feedback) =
+            acquired.map_err(|_| expired_unsent())?.map_err(|_| self.rejection_error())?;
+        Ok((permit, Some(Stopwatch::since(chosen_at, Some(permits.duration_of(call.method_id)), Some(feedback)))))
     }
 
     /// Returns whether a call can be sent to the server's version of its service. Starts a comparison if it is due.

@@ -18,7 +18,7 @@ use super::{Waiter, transit::Transit};
 use crate::{
     ErrorKind, Executed, RpcError,
     call::is_probe,
-    sys::Latch,
+    sys::{Latch, runtime::Instant},
     waiting::{Applicant, BATCH_TIME, Caution, Estimate, Feedback, Lines, Place, Rank},
 };
 
@@ -103,7 +103,7 @@ impl CallPermits {
         }
     }
 
-    /// Waits for a permit. Methods take turns, and health probes go first.
+    /// Waits for a permit, and also returns when it was issued. Methods take turns, and health probes go first.
     ///
     /// # Errors
     ///
@@ -112,17 +112,18 @@ impl CallPermits {
     /// # Cancel safety
     ///
     /// A cancelled caller loses its place in the queue.
-    pub(crate) async fn acquire(&self, waiter: &Waiter) -> Result<(CallPermit<'_>, Feedback), RpcError> {
+    pub(crate) async fn acquire(&self, waiter: &Waiter) -> Result<(CallPermit<'_>, Instant, Feedback), RpcError> {
         let rank = Rank::new(is_probe(waiter.method).into(), waiter.since());
         let applicant = Applicant { rank, ends_by: waiter.ends_by, duration: self.duration_of(waiter.method_id) };
         let (place, feedback) = self.change(|queue| queue.lines.join(waiter.method_id, applicant));
         let waiting = Waiting(self, place);
-        tokio::select! {
+        let chosen_at = tokio::select! {
             biased;
             () = self.closed() => return Err(self.close_reason()),
-            () = poll_fn(|cx| self.queue.lock().lines.poll_chosen(place, cx)) => mem::forget(waiting),
-        }
-        Ok((CallPermit(self), feedback))
+            at = poll_fn(|cx| self.queue.lock().lines.poll_chosen(place, cx)) => at,
+        };
+        mem::forget(waiting);
+        Ok((CallPermit(self), chosen_at, feedback))
     }
 
     /// Returns a permit if one is free, and no call waits.
@@ -343,7 +344,7 @@ impl CallPermits {
     /// Waits for the permit of a call that has plenty of time.
     pub(super) async fn acquire_any(&self) -> Result<CallPermit<'_>, RpcError> {
         let call = crate::call::UnaryCall::raw("any", Duration::from_hours(1), false);
-        self.acquire(&Waiter::unary(&call)).await.map(|(permit, _)| permit)
+        self.acquire(&Waiter::unary(&call)).await.map(|(permit, ..)| permit)
     }
 }
 

@@ -4,8 +4,8 @@
 //! between their requests, which the server echoes between its responses. The delay of an echo is the time that calls
 //! spend in buffers, in both directions. It includes no wait of a handler.
 //!
-//! Nothing is limited until calls keep being lost in these buffers. The connection then keeps only enough calls in transit to
-//! leave no capacity idle. The others wait for their [permits](super::permits), where they are ordered.
+//! Nothing is limited until calls keep being lost in these buffers. The connection then keeps only enough calls in
+//! transit to leave no capacity idle. The others wait for their [permits](super::permits), where they are ordered.
 
 use std::time::Duration;
 
@@ -128,8 +128,7 @@ impl Transit {
         let delay = now.saturating_duration_since(mark.sent_at);
         self.unanswered -= 1;
         // Without a queue, a longer delay means that the path has changed.
-        let is_unloaded = mark.is_unloaded;
-        let base = if is_unloaded { delay } else { self.base.unwrap_or(round_trip).min(delay) };
+        let base = if mark.is_unloaded { delay } else { self.base.unwrap_or(round_trip).min(delay) };
         self.base = Some(base);
         self.suspicion = match self.suspicion {
             _ if !is_queue(delay, base) => Suspicion::None,
@@ -137,7 +136,7 @@ impl Transit {
             other => other,
         };
         // If the delay stays without these calls, holding them back does not help.
-        self.hold.take_if(|hold| is_unloaded && !is_queue(hold.fatal_delay, base));
+        self.hold.take_if(|hold| mark.is_unloaded && !is_queue(hold.fatal_delay, base));
         if let Some(hold) = &mut self.hold {
             hold.on_echo(mark, delay, base);
         }
@@ -150,7 +149,8 @@ impl Hold {
         let fitting = (mark.in_transit as f64 * target.div_duration_f64(delay).min(GROWTH_MAX)).ceil() as u64;
         let window = match self.window {
             None if !mark.is_unloaded => {
-                return self.drain_rate = mark.in_transit as f64 / delay.max(target).as_secs_f64();
+                self.drain_rate = mark.in_transit as f64 / delay.max(target).as_secs_f64();
+                return;
             }
             None => fitting.max((self.drain_rate * target.as_secs_f64()) as u64),
             Some(window) if delay > target => window.min(fitting),

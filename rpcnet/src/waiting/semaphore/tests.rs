@@ -1,5 +1,5 @@
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
-use tokio::time::{Instant, advance, sleep, timeout_at};
+use tokio::time::{advance, sleep, timeout_at};
 
 use super::*;
 use crate::waiting::{BATCH_TIME, Estimate, Rank, Stopwatch};
@@ -68,7 +68,7 @@ impl Server {
         let duration = Arc::clone(&self.duration);
         let applicant = Applicant { rank: Rank::new(0, now), ends_by: Some(now + timeout), duration };
         let Ok(_core) = timeout_at(now + patience, self.core.acquire(0, applicant)).await else { return false };
-        let mut stopwatch = Stopwatch::start(Some(Arc::clone(&self.duration)), None);
+        let mut stopwatch = Stopwatch::since(Instant::now(), Some(Arc::clone(&self.duration)), None);
         sleep(SERVICE_TIME).await;
         stopwatch.finish();
         now.elapsed() + 3 * SERVICE_TIME <= patience

@@ -6,6 +6,7 @@ use super::{Lease, Supplier, Waiter, lease::BorrowedPool};
 use crate::{
     RpcError,
     session::calling::{CallPermit, Connection, ResponseFuture, StreamPermit, permits::OwnedCallPermit},
+    sys::runtime::Instant,
     waiting::{Estimate, Feedback, Stopwatch},
 };
 
@@ -55,7 +56,7 @@ impl Permit {
             response.hold(lease);
         }
         if self.0.duration.is_some() || self.0.feedback.is_some() {
-            response.measure(Stopwatch::start(self.0.duration, self.0.feedback));
+            response.measure(Stopwatch::since(Instant::now(), self.0.duration, self.0.feedback));
         }
     }
 

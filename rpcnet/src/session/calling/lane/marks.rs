@@ -18,7 +18,7 @@ pub(super) struct Marks {
     last_at: Instant,
     /// The last hold for which a mark has followed the requests of this lane.
     marked_hold: Option<Instant>,
-    /// Whether a mark or an echo may have let calls start in this poll of the driver. They have not sent their requests yet.
+    /// Whether a mark or an echo may have let calls start in this poll of the driver. Their requests are not here yet.
     has_started_calls: bool,
     /// Whether this is the lane that carries the calls of a hold.
     pub(super) is_first_lane: bool,
