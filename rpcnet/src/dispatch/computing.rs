@@ -37,7 +37,7 @@ use crate::{
 pub(super) struct Cores {
     workers: usize,
     spare_threads: MethodThreads,
-    /// One permit for each poll. Peers take turns, and so do the handlers that start and those that continue.
+    /// One permit for each poll. Peers take turns, and so do starting and continuing handlers.
     queue: Arc<Semaphore<Line>>,
     polls: Mutex<Polls>,
     /// The time of the next check for blocked threads. Locked by the waiter that makes it.
@@ -84,7 +84,7 @@ impl Cores {
                 threads: Vec::new(),
                 blocked: 0,
                 limit: workers,
-                in_time: LearnedLimit::new(MEMORY),
+                in_time: LearnedLimit::new(MEMORY, workers),
                 longest_time: None,
             }),
             next_check: AsyncMutex::new(Instant::now()),
@@ -178,7 +178,7 @@ impl Cores {
     }
 
     fn apply_limit(&self, polls: &mut Polls) {
-        self.queue.set_limit(polls.limit.min(polls.in_time.at(Instant::now())).max(self.workers));
+        self.queue.set_limit(polls.limit.min(polls.in_time.at(Instant::now())));
     }
 }
 
@@ -248,7 +248,7 @@ mod tests {
 
     #[test]
     fn poll_is_too_late_only_if_it_is_for_the_most_patient_recent_caller() {
-        let in_time = LearnedLimit::new(MEMORY);
+        let in_time = LearnedLimit::new(MEMORY, 1);
         let mut polls = Polls { threads: Vec::new(), blocked: 1, limit: 1, in_time, longest_time: None };
         let (start, took) = (Instant::now(), Duration::from_secs(2));
         let mut is_late = |arrival: u64, timeout: u64| {

@@ -12,6 +12,7 @@ pub(super) struct LearnedLimit {
     waste: Waste,
     /// The limit lapses after the time of a call, multiplied by this number.
     memory: u32,
+    limit_min: usize,
     /// The shortest duration of a handler so far.
     fastest: Duration,
     learned: Option<Learned>,
@@ -30,8 +31,8 @@ struct Learned {
 }
 
 impl LearnedLimit {
-    pub(super) fn new(memory: u32) -> Self {
-        Self { waste: Waste::default(), memory, fastest: Duration::MAX, learned: None }
+    pub(super) fn new(memory: u32, limit_min: usize) -> Self {
+        Self { waste: Waste::default(), memory, limit_min, fastest: Duration::MAX, learned: None }
     }
 
     /// Returns the number of handlers that may run.
@@ -55,7 +56,7 @@ impl LearnedLimit {
         // A lower limit shows its effect only in the calls that arrive afterwards.
         let is_settled = self.learned.as_ref().is_none_or(|learned| now >= learned.lowered_at + learned.time);
         if let (true, true, Ending::TooLate { time }) = (self.waste.record(ending), is_settled, ending) {
-            let limit = limit.min(running).div_ceil(2).max(1);
+            let limit = limit.min(running).div_ceil(2).max(self.limit_min);
             self.learned = Some(Learned { limit, lowered_at: now, time, reached_at: now, slow_successes: 0 });
         }
     }
@@ -85,9 +86,10 @@ mod tests {
 
     const TIME: Duration = Duration::from_secs(1);
     const MEMORY: u32 = 2;
+    const LIMIT_MIN: usize = 8;
 
     fn after_late_handlers(count: usize, now: Instant) -> LearnedLimit {
-        let mut limit = LearnedLimit::new(MEMORY);
+        let mut limit = LearnedLimit::new(MEMORY, LIMIT_MIN);
         (0..count).for_each(|_| limit.record(Ending::TooLate { time: TIME }, 200, now));
         limit
     }
@@ -112,6 +114,19 @@ mod tests {
             limit.record(Ending::InTime { took: TIME, time: Some(TIME) }, 102, now);
         }
         assert_eq!(limit.at(now), 103);
+    }
+
+    #[test]
+    fn limit_grows_again_from_its_minimum() {
+        let mut now = Instant::now();
+        let mut limit = after_late_handlers(16, now);
+        for _ in 0..1000 {
+            now += TIME / 16;
+            let running = limit.at(now);
+            limit.record(Ending::TooLate { time: TIME }, running, now);
+        }
+        limit.record(Ending::InTime { took: TIME / 10, time: Some(TIME) }, LIMIT_MIN, now);
+        assert_eq!(limit.at(now), LIMIT_MIN + 1);
     }
 
     #[test]

@@ -17,7 +17,7 @@ pub(super) struct LearnedSlots {
 impl LearnedSlots {
     pub(super) fn new() -> Self {
         let permits = Arc::new(Semaphore::new(usize::MAX, Caution::Always, Duration::ZERO));
-        Self { permits, limit: Mutex::new(LearnedLimit::new(MEMORY)) }
+        Self { permits, limit: Mutex::new(LearnedLimit::new(MEMORY, 1)) }
     }
 
     pub(super) fn acquire(&self, applicant: Applicant) -> impl Future<Output = Ticket<()>> + use<> {

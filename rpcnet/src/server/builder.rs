@@ -276,7 +276,7 @@ impl<I: Interceptor> ServerBuilder<I> {
         self
     }
 
-    /// Limits the unary calls of some methods to a number that the server learns. The names are those of
+    /// Limits the unary calls of some methods to a number that the server learns. Name them as for
     /// [`slots`](Self::slots), which is better if you know the size of the pool that the handlers wait for.
     ///
     /// There is no limit until many handlers get what they wait for too late. The number then halves, and grows again

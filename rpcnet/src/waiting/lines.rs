@@ -30,12 +30,12 @@ impl Applicant {
 /// One line of waiting tasks for each key.
 #[derive(Debug)]
 pub(crate) struct Lines<K> {
-    /// None of them is empty.
+    /// The lines that have calls.
     lines: BTreeMap<K, Order<Parked>>,
     /// When each call was chosen whose task has not noticed that yet. On a busy runtime, this takes a while.
     chosen: BTreeMap<Position, Instant>,
     last_served: Option<K>,
-    /// A call overtakes only those of other lines that are at least this much older.
+    /// A call overtakes only the calls in other lines that are at least this much older.
     overtakes_after: Duration,
 }
 

@@ -117,7 +117,7 @@ impl<T> Order<T> {
         self.waiting.get_mut(&position).map(|entry| &mut entry.call)
     }
 
-    /// Returns the call to start next: among those of the highest priority, the oldest that can still finish, or else the
+    /// Returns the call to start next. Within the highest priority, it is the oldest that can still finish, or else the
     /// newest. `duration` returns the time that a call needs.
     ///
     /// In an overload, a call should also have time to spare: for the way back, and for its caller's next step. The call

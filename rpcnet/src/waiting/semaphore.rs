@@ -41,7 +41,7 @@ impl<K: Copy + Ord> Semaphore<K> {
         self.0.lock().used
     }
 
-    /// Changes the number of permits. Those in use stay valid.
+    /// Changes the number of permits. Permits in use stay valid.
     pub(crate) fn set_limit(&self, limit: usize) {
         let mut state = self.0.lock();
         state.limit = limit;
