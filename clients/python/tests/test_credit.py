@@ -268,6 +268,18 @@ async def test_callback_does_not_wait_for_memory(tmp_path):
         assert BUDGET_FULL in await server.read(SERVER_LANE, wire.RESPONSE)
 
 
+async def test_large_callback_of_a_streaming_handler_does_not_wait_for_memory(tmp_path):
+    async def items():
+        yield (await failure_of(call(client, bytes(100_000)), ErrorKind.OVERLOADED, Executed.NO)).message
+
+    async with played(tmp_path, LIMITS, [(ITEMS, items)]) as (client, server):
+        server.write(FIRST_SERVER_STREAM, streaming(ITEMS) + frame(wire.END))
+        assert SIZE_FIELD in await fields_of(server, ONE)
+        server.write(ONE, response(Status.OVERLOADED, BUDGET_FULL))
+        await server.read(FIRST_SERVER_STREAM, wire.STARTED)
+        assert BUDGET_FULL in await server.read(FIRST_SERVER_STREAM, wire.MESSAGE)
+
+
 @pytest.mark.parametrize(("features", "has_field"), [(OBEYS, True), (OBEYS, False), (0, True)])
 async def test_responses_stop_at_their_limit_if_the_caller_sets_one(tmp_path, features, has_field):
     async def items():
