@@ -12,7 +12,7 @@ from rpcnet._config import announced_idle_timeout
 from rpcnet._lifecycle import Action, Event, Lifecycle, State, action_for
 from rpcnet._liveness import Liveness, probe_interval, silent_after
 from rpcnet._pacing import Pacing
-from rpcnet._retry import Verdict, resumes_after, verdict_for
+from rpcnet._retry import Attempts, Next, Verdict, resumes_after, verdict_for
 
 CASES = json.loads((CHECKOUT / "testing/conformance/lifecycle.json").read_text())
 SETTINGS = CASES["settings"]
@@ -25,7 +25,8 @@ def seconds(milliseconds):
 
 
 def test_each_section_has_a_test():
-    assert set(CASES) == {"settings", "connections", "new_calls", "probes", "byte_stream_silences", "retries"}
+    sections = {"settings", "connections", "new_calls", "probes", "byte_stream_silences", "retries", "attempts"}
+    assert set(CASES) == sections
 
 
 def test_settings():
@@ -67,15 +68,54 @@ def test_byte_stream_silences(case):
     assert silent_after(case["round_trip_ms"] / 1000) == seconds(case["silent_after_ms"])
 
 
+def error_of(case):
+    if case["kind"] == "APPLICATION":
+        return ApplicationError(None, ErrorClass[case["class"].upper()] if "class" in case else None)
+    return RpcError(ErrorKind[SAME_ROW_AS.get(case["kind"], case["kind"])], Executed[case["executed"].upper()], "")
+
+
 @pytest.mark.parametrize("case", CASES["retries"], ids=str)
 def test_retries(case):
-    if case["kind"] == "APPLICATION":
-        error = ApplicationError(None, ErrorClass[case["class"].upper()] if "class" in case else None)
-    else:
-        error = RpcError(ErrorKind[SAME_ROW_AS.get(case["kind"], case["kind"])], Executed[case["executed"].upper()], "")
+    error = error_of(case)
     assert verdict_for(error, is_idempotent=False) is Verdict[case["plain"].upper()]
     assert verdict_for(error, is_idempotent=True) is Verdict[case["idempotent"].upper()]
     assert resumes_after(error) is case["resumes"]
+
+
+@pytest.mark.parametrize("case", CASES["attempts"], ids=lambda case: case["name"])
+def test_attempts(case):
+    attempts = Attempts(case["idempotent"])
+    for step in case["steps"]:
+        actual = {}
+        if step["event"] == "sent":
+            attempts.on_sent()
+        else:
+            error = error_of(step)
+            actual["next"] = attempts.on_failed(error).name.lower()
+            if actual["next"] == "end":
+                actual["reports"] = attempts.failure(error).executed.name.lower()
+        if "may_start_another" in step:
+            actual["may_start_another"] = attempts.may_start_another()
+        assert actual == {name: step[name] for name in step.keys() - {"event", "kind", "class", "executed"}}, step
+
+
+def test_at_most_16_attempts_start_beside_a_running_one():
+    attempts = Attempts(is_idempotent=True)
+    attempts.on_sent()
+    for _ in range(16):
+        assert attempts.may_start_another()
+        attempts.on_sent()
+        assert attempts.on_failed(RpcError(ErrorKind.DRAINING, Executed.NO, "")) is Next.WAIT
+    assert not attempts.may_start_another()
+
+
+def test_deadline_ends_a_call_whose_other_attempt_runs():
+    attempts = Attempts(is_idempotent=True)
+    attempts.on_sent()
+    attempts.on_sent()
+    error = RpcError(ErrorKind.DEADLINE_EXCEEDED, Executed.NO, "")
+    assert attempts.on_failed(error, is_late=True) is Next.END
+    assert attempts.failure(error).executed is Executed.MAYBE
 
 
 @pytest.mark.parametrize("is_in_use", [False, True], ids=["idle", "quiet subscription"])

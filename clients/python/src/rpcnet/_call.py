@@ -43,7 +43,7 @@ from ._frames import (
 from ._messages import Refusal, pack
 from ._owner import Owner
 from ._reading import decode
-from ._retry import ATTEMPTS_MAX, KEEPS_LOSING, Verdict, verdict_for
+from ._retry import Attempts
 from ._sharing import SHARED_BYTES_MIN, Message, share
 from .codec import Codec, Fields, Mismatch
 
@@ -275,8 +275,7 @@ class Call:
         """Makes this a new call with the current metadata. A resumable stream does so for each resumption."""
         self.fields = self.options.fields(self._inherited, self._repeated)
         self.start_deadline = min(self.deadline, monotonic() + start_timeout)
-        self.may_have_run = False
-        self._attempts_left = ATTEMPTS_MAX - 1
+        self.attempts = Attempts(self.method.idempotent)
 
     def inherit(self, propagated: Metadata) -> None:
         """Adds propagated entries for `renew_metadata`. They are left out if the metadata is full."""
@@ -313,28 +312,6 @@ class Call:
             time_left = deadline - monotonic()
             time_left_ms = min(int(time_left * 1000) + 1, U32_MAX) if time_left > 0 else 1
         return REQUEST_HEAD.pack(id, time_left_ms, self.method.id) + fields
-
-    def permits_repeat(self, error: RpcError) -> bool:
-        """Returns whether the call may use another connection after this error, and counts that attempt."""
-        verdict = verdict_for(error, self.method.idempotent)
-        if verdict is Verdict.RETRY:
-            return self.count_attempt(error.executed)
-        return verdict is Verdict.RESEND
-
-    def count_attempt(self, previous: Executed) -> bool:
-        """Counts a further attempt. Returns false if the call has none left."""
-        if not self._attempts_left:
-            return False
-        self._attempts_left -= 1
-        self.may_have_run |= previous is not Executed.NO
-        return True
-
-    def failure(self, error: RpcError) -> RpcError:
-        """Returns the error of the whole call, given that of its last attempt."""
-        is_loss = error.kind is ErrorKind.CONNECTION and error.executed is not Executed.NO
-        if is_loss and not self._attempts_left and not error.message.startswith(KEEPS_LOSING):
-            error = RpcError(error.kind, error.executed, f"{KEEPS_LOSING}: {error}")
-        return error.with_executed(Executed.MAYBE) if self.may_have_run and error.executed is Executed.NO else error
 
     def check(self, status: int, fields: dict[int, bytes], message: bytes) -> bytes:
         """Applies the head of a response. Returns its message, or raises its error."""

@@ -2,125 +2,169 @@
 
 import asyncio
 from collections.abc import Callable
-from typing import Any, TypeVar
+from time import monotonic
+from typing import Any, Generic, TypeVar
 
 from . import _schemas
-from ._attempts import Attempt
+from ._attempts import Attempt, ignore_error
 from ._call import Call
 from ._connection import Connection, before_deadline
-from ._errors import BudgetFull, ErrorKind, Executed, LostWorker, RpcError
+from ._errors import BudgetFull, ErrorKind, LostWorker, RpcError
 from ._owner import wrong_user
 from ._reconnect import Reconnector
-from ._retry import Verdict, verdict_for
+from ._retry import Next
+from ._watch import Health
 
 A = TypeVar("A", bound=Attempt)
 
 
 async def perform(
-    reconnector: Reconnector,
-    call: Call,
-    new_attempt: Callable[[Connection, Call], A],
-    may_hedge: bool = True,
-    sent: A | None = None,
+    reconnector: Reconnector, call: Call, new_attempt: Callable[[Connection, Call], A], sent: A | None = None
 ) -> A:
     """Returns the attempt that has succeeded, which the caller must close. Raises the error of the whole call.
 
     `sent` is a first attempt whose request was already sent.
     """
-    while True:
-        attempt = sent or new_attempt(reconnector.usable() or await _wait_for_connection(reconnector, call), call)
+    attempts = call.attempts
+    race: _Race[A] | None = None  # An attempt needs no task until it is overtaken.
+    avoided: Connection | None = None  # It has failed the call, but still takes other calls.
+    try:
+        while True:
+            outcome = None
+            if race and race.running:
+                attempt, outcome = await race.next_finished(avoided)
+            else:
+                attempt = sent or new_attempt(reconnector.usable() or await _next_connection(reconnector, call), call)
+                attempts.on_sent()
+            try:
+                if outcome:
+                    attempt.message = outcome.result()
+                    return attempt
+                if not sent:
+                    await _send(attempt)
+                sent = None
+                call.owner.on_sent()
+                if attempts.may_start_another() and attempt.can_repeat and await attempt.is_overtaken():
+                    race = _Race(reconnector, new_attempt, attempt)
+                    continue
+                attempt.message = await attempt.response()
+                return attempt
+            except RpcError as error:
+                attempt.close()
+                is_open = not reconnector.closed.is_set()
+                is_remedied = is_open and (_try_renew(attempt, error) or _try_wait_for_memory(attempt, error))
+                if is_open and not is_remedied and _must_avoid(attempt, error):
+                    avoided = attempt.connection
+                step = attempts.on_failed(
+                    error,
+                    has_connection=is_open and attempt.can_repeat and (not avoided or avoided.refusal is not None),
+                    is_remedied=is_remedied,
+                    is_late=monotonic() >= call.start_deadline,
+                )
+                if step is Next.END:
+                    raise attempts.failure(error) from error.__cause__
+            except BaseException:
+                attempt.close()
+                raise
+    finally:
+        attempts.on_stopped()
+        if race:
+            race.cancel()
+
+
+class _Race(Generic[A]):
+    """The attempts of a call that run at the same time, because the earlier ones have been silent."""
+
+    def __init__(self, reconnector: Reconnector, new_attempt: Callable[[Connection, Call], A], first: A) -> None:
+        self.running: dict[A, asyncio.Future[bytes]] = {first: asyncio.ensure_future(first.response())}
+        self._reconnector = reconnector
+        self._new_attempt = new_attempt
+        self._call = first.call
+
+    async def next_finished(self, avoided: Connection | None) -> tuple[A, asyncio.Future[bytes]]:
+        """Removes and returns the next attempt that has an outcome. Meanwhile, starts others when they are due."""
+        attempts = self._call.attempts
+        while True:
+            for attempt, outcome in self.running.items():
+                if outcome.done():
+                    return attempt, self.running.pop(attempt)
+            if not attempts.may_start_another():
+                await asyncio.wait(self.running.values(), return_when=asyncio.FIRST_COMPLETED)
+            elif connection := self._alternative(avoided):
+                attempt = self._new_attempt(connection, self._call)
+                attempts.on_sent()
+                self.running[attempt] = asyncio.create_task(_exchange(attempt))
+            else:
+                await self._wait_for_outcome_or_alternative(avoided)
+
+    def cancel(self) -> None:
+        for attempt, outcome in self.running.items():
+            outcome.cancel()
+            outcome.add_done_callback(ignore_error)
+            attempt.close()
+
+    def _alternative(self, avoided: Connection | None) -> Connection | None:
+        """Returns the connection for a further attempt, if all running ones are overdue."""
+        connection = self._reconnector.usable()
+        is_due = all(attempt.connection.watch.health is Health.OVERDUE for attempt in self.running)
+        return connection if is_due and connection is not avoided else None
+
+    async def _wait_for_outcome_or_alternative(self, avoided: Connection | None) -> None:
+        alternative = asyncio.create_task(self._reconnector.until(lambda: self._alternative(avoided)))
+        events: list[asyncio.Future[Any]] = [alternative, *self.running.values()]
         try:
-            if not sent:
-                if not call.owner.admit(attempt.connection.login):
-                    raise wrong_user(attempt.connection.login)
-                if schema := attempt.connection.differing_schema(call):
-                    await _schemas.check(attempt.connection, call, schema)
-                await attempt.send()
-            sent = None
-            call.owner.on_sent()
-            is_hedged = may_hedge and call.method.idempotent and attempt.can_repeat
-            if is_hedged and await attempt.is_overtaken() and call.count_attempt(Executed.MAYBE):
-                break
-            attempt.message = await attempt.response()
-            return attempt
-        except RpcError as error:
-            attempt.close()
-            if not _repeats(reconnector, attempt, error):
-                raise call.failure(error) from error.__cause__
-        except BaseException:
-            attempt.close()
-            raise
-    second = asyncio.create_task(perform(reconnector, call, new_attempt, may_hedge=False))
-    return await _first_response(attempt, second)
+            await asyncio.wait(events, return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            alternative.cancel()
 
 
-async def _wait_for_connection(reconnector: Reconnector, call: Call) -> Connection:
+async def _next_connection(reconnector: Reconnector, call: Call) -> Connection:
     try:
         return await before_deadline(call, reconnector.ready(), f"there is no connection to {reconnector.target.name}")
     except RpcError as error:
-        raise call.failure(error) from reconnector.failure
+        raise call.attempts.failure(error) from reconnector.failure
 
 
-def _repeats(reconnector: Reconnector, attempt: Attempt, error: RpcError) -> bool:
-    if reconnector.closed.is_set():
-        return False
-    if _try_renew(attempt, error):
-        return attempt.can_repeat
-    if not attempt.can_repeat:
-        return False
-    if isinstance(error, BudgetFull) and attempt.connection.lets_wait_for_memory(attempt.call):
-        attempt.call.waits_for_memory = True
-        return True
-    if isinstance(error, LostWorker):
-        return attempt.call.permits_repeat(error)
-    if error.kind in (ErrorKind.CONNECTION, ErrorKind.DRAINING):
-        # The status of a response can precede the go-away.
-        attempt.connection.retire(error)
-    # Otherwise, a call is never repeated on the connection that has failed it.
-    return attempt.connection.refusal is not None and attempt.call.permits_repeat(error)
+async def _send(attempt: Attempt) -> None:
+    connection = attempt.connection
+    call = attempt.call
+    if not call.owner.admit(connection.login):
+        raise wrong_user(connection.login)
+    if schema := connection.differing_schema(call):
+        await _schemas.check(connection, call, schema)
+    await attempt.send()
+
+
+async def _exchange(attempt: Attempt) -> bytes:
+    await _send(attempt)
+    return await attempt.response()
 
 
 def _try_renew(attempt: Attempt, error: RpcError) -> bool:
     """Drains the connection and returns true if the call needs a login that a new connection may have."""
     connection = attempt.connection
     call = attempt.call
-    if call.may_have_run or not connection.lacks_login(error) or not call.owner.try_renew(connection.attempted_at):
+    if call.attempts.may_have_run or not connection.lacks_login(error):
+        return False
+    if not call.owner.try_renew(connection.attempted_at):
         return False
     connection.renew()
     return True
 
 
-async def _first_response(first: A, second: asyncio.Task[A]) -> A:
-    """Races an attempt on a silent connection against further ones. If one side fails, the other one decides."""
-    response = asyncio.ensure_future(first.response())
-    winner = None
-    try:
-        both: list[asyncio.Future[Any]] = [response, second]
-        await asyncio.wait(both, return_when=asyncio.FIRST_COMPLETED)
-        first_decides = _is_response(response) if response.done() else not _is_response(second)
-        if first_decides:
-            first.message = await response
-            winner = first
-        else:
-            winner = await second
-        return winner
-    except RpcError as error:
-        raise first.call.failure(error) from error.__cause__
-    finally:
-        if winner is not first:
-            first.close()
-        if winner is None or winner is first:
-            second.cancel()
-            second.add_done_callback(_close_result)
+def _try_wait_for_memory(attempt: Attempt, error: RpcError) -> bool:
+    """Makes further attempts wait for the server's memory and returns true, if the call lacks it and may wait."""
+    if not isinstance(error, BudgetFull) or not attempt.connection.lets_wait_for_memory(attempt.call):
+        return False
+    attempt.call.waits_for_memory = True
+    return True
 
 
-def _is_response(outcome: asyncio.Future[Any]) -> bool:
-    error = outcome.exception()
-    if not isinstance(error, RpcError):
-        return True
-    return error.executed is Executed.YES and verdict_for(error, is_idempotent=True) is Verdict.FAIL
-
-
-def _close_result(task: asyncio.Task[A]) -> None:
-    if not task.cancelled() and not task.exception():
-        task.result().close()
+def _must_avoid(attempt: Attempt, error: RpcError) -> bool:
+    """Returns whether the connection has failed the call, but takes other calls. Retires it if the error says so."""
+    if isinstance(error, LostWorker):
+        return False
+    if attempt.can_repeat and error.kind in (ErrorKind.CONNECTION, ErrorKind.DRAINING):
+        # The status of a response can precede the go-away.
+        attempt.connection.retire(error)
+    return attempt.connection.refusal is None

@@ -100,7 +100,7 @@ class Chain(Generic[A]):
 
     def _note_failure(self, error: Exception) -> None:
         self._failure = error
-        self._call.may_have_run |= not isinstance(error, RpcError) or error.executed is not Executed.NO
+        self._call.attempts.may_have_run |= not isinstance(error, RpcError) or error.executed is not Executed.NO
 
     def _expire_at(self, deadline: float) -> None:
         loop_time = asyncio.get_running_loop().time() + deadline - monotonic()
@@ -109,4 +109,4 @@ class Chain(Generic[A]):
     def _executed(self) -> Executed:
         if self._attempt:
             return Executed.YES
-        return Executed.MAYBE if self._call.may_have_run else Executed.NO
+        return Executed.MAYBE if self._call.attempts.may_have_run else Executed.NO

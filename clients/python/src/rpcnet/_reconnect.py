@@ -2,7 +2,8 @@
 
 import asyncio
 import contextvars
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from time import monotonic
 
 from ._config import Config
@@ -65,10 +66,7 @@ class Reconnector:
             self._task = asyncio.create_task(self._stay_connected(), context=contextvars.Context())
             self._task.add_done_callback(self._on_task_done)
         earlier_attempts = self._attempts_started
-        self._waiting_calls += 1
-        if self._waiting_calls == 1:
-            self._changed.set()
-        try:
+        with self._waiting_call():
             while not (connection := self.usable()):
                 if self._action() is Action.FAIL:
                     raise closed(Executed.NO)
@@ -77,6 +75,19 @@ class Reconnector:
                 else:
                     await self._changed.until(lambda: self._action() is not Action.WAIT)
             return connection
+
+    async def until(self, condition: Callable[[], object]) -> None:
+        """Waits for a condition on the health of the connections. Like `ready`, it hastens the attempts."""
+        with self._waiting_call():
+            await self._changed.until(condition)
+
+    @contextmanager
+    def _waiting_call(self) -> Iterator[None]:
+        self._waiting_calls += 1
+        if self._waiting_calls == 1:
+            self._changed.set()
+        try:
+            yield
         finally:
             self._waiting_calls -= 1
 
@@ -261,6 +272,7 @@ class Reconnector:
         if self.usable():
             for older in self._connections[:-1]:
                 older.hand_over()
+            self._changed.set()
 
     def _apply(self, event: Event) -> None:
         before = self.lifecycle.state
