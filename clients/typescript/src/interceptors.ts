@@ -60,11 +60,11 @@ export function intercept<T>(call: Call, args: unknown, send: () => Promise<T>, 
     try {
       const result = await send();
       state = State.succeeded;
-      call.noteExecuted("yes");
+      call.attempts.noteExecuted("yes");
       return result;
     } catch (error) {
       state = State.failed;
-      if (error instanceof RpcError) call.noteExecuted(error.executed);
+      if (error instanceof RpcError) call.attempts.noteExecuted(error.executed);
       throw error;
     }
   }

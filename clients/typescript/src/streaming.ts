@@ -146,7 +146,7 @@ export class StreamingCall<T> implements ResponseStream<T> {
   #begin(exchange: Exchange, fields: Fields): void {
     const call = this.#call;
     this.#exchange = exchange;
-    call.noteExecuted("yes");
+    call.attempts.noteExecuted("yes");
     call.interrupt = (error) => this.#end(withExecuted(error, "maybe"));
     if (call.error) call.interrupt(call.error);
     call.receive(fields);

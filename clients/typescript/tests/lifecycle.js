@@ -1,7 +1,7 @@
 // The rules of docs/FAILURES.md in virtual time: the cases of lifecycle.json, and pages whose timers are late.
 
 import { Liveness, probeInterval, READING_TIME, silentAfter } from "./node_modules/rpcnet/dist/lifecycle/liveness.js";
-import { resumesAfter, verdictOn } from "./node_modules/rpcnet/dist/lifecycle/retries.js";
+import { Attempts, resumesAfter, verdictOn } from "./node_modules/rpcnet/dist/lifecycle/retries.js";
 import { actionOfNewCall, Lifecycle } from "./node_modules/rpcnet/dist/lifecycle/states.js";
 import { livenessSettings, settingsOf } from "./node_modules/rpcnet/dist/settings.js";
 import { ensure, equal } from "./support.js";
@@ -20,7 +20,7 @@ function check(cases, compute) {
 }
 
 export function all_sections_are_known({ lifecycle }) {
-  const sections = ["byte_stream_silences", "connections", "new_calls", "probes", "retries", "settings"];
+  const sections = ["attempts", "byte_stream_silences", "connections", "new_calls", "probes", "retries", "settings"];
   equal(Object.keys(lifecycle).sort(), sections);
 }
 
@@ -65,6 +65,36 @@ export function retries({ lifecycle }) {
     const failure = { kind: kindOf(each.kind), executed: each.executed, errorClass: each.class };
     return { plain: verdictOn(failure, false), idempotent: verdictOn(failure, true), resumes: resumesAfter(failure) };
   });
+}
+
+export function attempts({ lifecycle }) {
+  ensure(lifecycle.attempts.length > 0, "there are no cases");
+  for (const { name, idempotent, steps } of lifecycle.attempts) {
+    const machine = new Attempts(idempotent);
+    for (const step of steps) {
+      const actual = {};
+      if (step.event === "sent") {
+        machine.sent(step);
+      } else {
+        const failure = { kind: kindOf(step.kind), executed: step.executed, errorClass: step.class };
+        actual.next = machine.failed([...machine][0], failure);
+        if (actual.next === "end") actual.reports = machine.withEarlier(step.executed);
+      }
+      if ("may_start_another" in step) actual.may_start_another = machine.mayStartAnother;
+      equal({ name, ...step, ...actual }, { name, ...step });
+    }
+  }
+}
+
+export function at_most_16_attempts_start_beside_a_running_one() {
+  const machine = new Attempts(true);
+  machine.sent("first");
+  for (let started = 0; started < 16; started++) {
+    ensure(machine.mayStartAnother, `only ${started} have started`);
+    machine.sent("further");
+    equal(machine.failed("further", { kind: "draining", executed: "no" }), "wait");
+  }
+  equal(machine.mayStartAnother, false);
 }
 
 export function the_silence_timeout_is_the_servers_unless_the_client_sets_one() {

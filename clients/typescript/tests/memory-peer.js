@@ -95,6 +95,7 @@ export class MemoryPeer {
   #onAccepted;
   #socket = { send: (record) => this.#mux.receive(record.slice(), performance.now()), close() {}, bufferedAmount: 0 };
   #isFlushDue = false;
+  #isPaused = false;
   #mux = new Mux(
     {
       onWork: () => this.#flushSoon(),
@@ -113,18 +114,50 @@ export class MemoryPeer {
   /** Returns a peer with these features, whose `client` is connected. */
   static async start(features, options = {}) {
     const peer = new MemoryPeer();
-    const open = () => {
-      peer.#defer(() => peer.#socket.onopen());
-      return peer.#socket;
-    };
-    const platform = { open, openDelayMax: 0, defer: peer.#defer, nextTurn: peer.#defer };
+    const platform = { open: () => peer.#connect(), openDelayMax: 0, defer: peer.#defer, nextTurn: peer.#defer };
     peer.client = closeLater(Client.create("ws://memory", platform, options));
     peer.client.connect();
-    peer.control = await peer.accept(Kind.control);
-    peer.clientFeatures = await peer.control.readFeatures();
-    peer.control.write(Frame.hello, hello(features));
-    peer.lane = await peer.accept(Kind.lane);
+    await peer.#answer(features);
     return peer;
+  }
+
+  /** Returns a client with a new peer for each connection. Calls `onPeer` when the client has opened its lane there. */
+  static serve(features, options, onPeer) {
+    function open() {
+      const peer = new MemoryPeer();
+      void peer.#answer(features).then(() => onPeer(peer));
+      return peer.#connect();
+    }
+    const defer = (task) => setTimeout(task);
+    return closeLater(Client.create("ws://memory", { open, openDelayMax: 0, defer, nextTurn: defer }, options));
+  }
+
+  #connect() {
+    this.#defer(() => this.#socket.onopen?.());
+    return this.#socket;
+  }
+
+  async #answer(features) {
+    this.control = await this.accept(Kind.control);
+    this.clientFeatures = await this.control.readFeatures();
+    this.control.write(Frame.hello, hello(features));
+    this.lane = await this.accept(Kind.lane);
+  }
+
+  /** Holds back all data for the client, until `resume`. */
+  pause() {
+    this.#isPaused = true;
+  }
+
+  resume() {
+    this.#isPaused = false;
+    this.#flushSoon();
+  }
+
+  /** Ends the connection, as a reset does. */
+  cut() {
+    this.pause();
+    this.#socket.onclose({ code: 1006, reason: "" });
   }
 
   /** The number of the client's streams that `accept` has not returned. */
@@ -172,8 +205,9 @@ export class MemoryPeer {
     this.#isFlushDue = true;
     this.#defer(() => {
       this.#isFlushDue = false;
+      if (this.#isPaused) return;
       for (let record; (record = this.#mux.nextRecord(performance.now())).length > 0; ) {
-        this.#socket.onmessage({ data: record.slice().buffer });
+        this.#socket.onmessage?.({ data: record.slice().buffer });
       }
     });
   }

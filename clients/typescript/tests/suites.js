@@ -2,6 +2,7 @@
 
 import * as application from "./application.js";
 import * as arrays from "./arrays.js";
+import * as attempts from "./attempts.js";
 import * as behaviour from "./behaviour.js";
 import * as computed from "./computed.js";
 import * as conformance from "./conformance.js";
@@ -55,6 +56,7 @@ export async function runSuites(settings) {
     forms,
     links,
     outages,
+    attempts,
     ...platform.suites,
   };
   for (const [suite, tests] of Object.entries(suites)) {

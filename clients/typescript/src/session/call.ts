@@ -1,8 +1,9 @@
 // The state of an outgoing call across its attempts: deadline, cancellation, metadata and owner.
 
 import { lossyUtf8 } from "../bytes.js";
-import { cancelled, CLASSES, type Executed, invalid, RpcError, withExecuted } from "../errors.js";
+import { cancelled, CLASSES, invalid, RpcError, withExecuted } from "../errors.js";
 import type { Outcome, OutgoingCall } from "../interceptors.js";
+import { Attempts } from "../lifecycle/retries.js";
 import { decodeMetadata, encodeMetadata } from "../metadata.js";
 import { decode, type Method } from "../method.js";
 import type { CallOptions, ClientOptions } from "../settings.js";
@@ -80,7 +81,7 @@ abstract class Interruptible {
   }
 }
 
-/** One try of a call on one connection. It becomes the call's current step. */
+/** One try of a call on one connection. The running attempts become the call's current step. */
 export class Attempt extends Interruptible {
   /** The metadata of the client and of the call, after `loadMetadata`. */
   metadata: unknown[] = [];
@@ -91,8 +92,8 @@ export class Attempt extends Interruptible {
     readonly caller: Caller,
   ) {
     super();
-    call.caller = caller;
-    call.interrupt = (error) => this.abort(error);
+    call.attempts.sent(this);
+    call.interrupt = (error) => call.attempts.forEach((attempt) => attempt.abort(error));
   }
 
   get error(): RpcError | undefined {
@@ -126,11 +127,9 @@ export class Call extends Interruptible {
   readonly deadline: number;
   /** The time at which the call fails. It differs from the deadline for streams. */
   expiry = Infinity;
-  /** The connection of the latest attempt, or of the one that has won. */
-  caller?: Caller;
+  readonly attempts: Attempts<Attempt>;
   /** Receives a connection that is ready, while others drain or are silent. */
   onAlternative?: (caller: Caller) => void;
-  retries = 0;
   /** Whether a server has refused the unary call for lack of memory, so that further attempts wait for it. */
   waitsForMemory = false;
   error?: RpcError;
@@ -141,7 +140,6 @@ export class Call extends Interruptible {
   #repeated?: Record<string, Uint8Array>; // The entries that name the user and the slot of a stream.
   #evaluated?: unknown[]; // The latest values of the options for metadata.
   #onEnd?: (outcome: Outcome) => void;
-  #executed: Executed = "no"; // Whether an earlier attempt has run.
   readonly #isResumption: boolean;
 
   /** A call that resumes a stream has the deadline and the owner of its `predecessor`. */
@@ -153,13 +151,14 @@ export class Call extends Interruptible {
   ) {
     super();
     handled(options.metadata);
-    const { requests, streamsResponses, timeout: ofMethod } = method.definition;
+    const { idempotent, requests, streamsResponses, timeout: ofMethod } = method.definition;
+    this.attempts = new Attempts(idempotent);
     const timeout = options.timeout ?? ofMethod ?? (requests || streamsResponses ? Infinity : calls.defaults.timeout);
     this.deadline = predecessor?.deadline ?? performance.now() + timeout;
     this.#isResumption = predecessor !== undefined;
     this.owner = predecessor?.owner ?? calls.user;
     if (predecessor) {
-      this.#executed = "yes";
+      this.attempts.noteExecuted("yes");
       this.#repeated = predecessor.#repeated;
     }
     calls.add(this);
@@ -240,7 +239,7 @@ export class Call extends Interruptible {
 
   /** Decides the owner anew, if the call belongs to nobody and has never run. */
   resetOwner(): void {
-    if (this.owner === NOBODY && this.#executed === "no") this.owner = this.calls.user;
+    if (this.owner === NOBODY && this.attempts.executed === "no") this.owner = this.calls.user;
   }
 
   /** Keeps the first owner and the latest ticket that the start of a stream names, for its resumptions. */
@@ -277,15 +276,10 @@ export class Call extends Interruptible {
     throw this.method.error(decode(this.method.definition.error, message), CLASSES[(fields.errorClass ?? 0) - 1]);
   }
 
-  /** Records whether the handler of an attempt has run. */
-  noteExecuted(executed: Executed): void {
-    if (executed !== "no" && this.#executed !== "yes") this.#executed = executed;
-  }
-
   /** Returns the error for the caller, with the stack of `origin`. It names the method, and counts earlier attempts. */
   explain(error: unknown, origin: Error): unknown {
     if (!(error instanceof RpcError)) return error;
-    const executed = error.executed === "no" || this.#executed === "yes" ? this.#executed : error.executed;
+    const executed = this.attempts.withEarlier(error.executed);
     const prefix = `${this.method.definition.name}: `;
     const explained = error.kind === "application" ? error : withExecuted(error, executed, prefix);
     explained.stack = origin.stack?.replace(/^Error.*/, () => String(explained));
