@@ -230,6 +230,16 @@ export async function a_callback_does_not_wait_for_memory() {
   await failure;
 }
 
+export async function a_callback_of_a_streaming_handler_does_not_wait_for_memory() {
+  const failure = event();
+  const callBack = () => (failure.resolve(fails(peer.client.call(UNARY, null), "overloaded", "no")), forever);
+  const peer = await MemoryPeer.start(LIMITING | Feature.duplex, { services: [[route(DOWNLOAD, callBack)]] });
+  await peer.greet(Feature.duplex | Feature.credit);
+  callClient(peer, Kind.streaming, DOWNLOAD, [0]);
+  await refuse(peer);
+  await failure;
+}
+
 export async function responses_stop_at_the_limit_if_the_caller_announces_credit() {
   const services = [[route(DOWNLOAD, () => range(5).map(() => sized(1000)))]];
   for (const credit of [Feature.credit, 0]) {

@@ -83,9 +83,9 @@ export class Connection implements MuxEvents, SocketEvents {
     return this.mux.error !== undefined || this.caller?.isDraining === true;
   }
 
-  /** Whether a call may be a callback. A page cannot tell which handler makes a call, so any unary handler counts. */
+  /** Whether a call may be a callback. A page cannot tell which handler makes a call, so any handler counts. */
   get mayCallBack(): boolean {
-    return this.#server?.hasUnaryCalls === true;
+    return this.#server?.hasCalls === true;
   }
 
   /** Starts to serve. The server cannot call a connection before this, so it never has two for one client. */

@@ -56,8 +56,8 @@ export class Server {
     this.#connection = connection;
   }
 
-  get hasUnaryCalls(): boolean {
-    return this.#running.unary > 0;
+  get hasCalls(): boolean {
+    return this.#running.unary + this.#running.streaming > 0;
   }
 
   /** Asks the peer to make no more calls. Does nothing if it was asked before. */
