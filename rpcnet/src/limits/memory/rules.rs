@@ -148,6 +148,12 @@ impl Standing<'_> {
         }
     }
 
+    /// Returns whether the shares of all connections have room left, but less than `more` bytes.
+    pub(super) fn overfills_shares(&self, more: usize) -> bool {
+        let free = self.limits.of_shares().saturating_sub(self.server.in_budget());
+        self.limits.when_full == WhenFull::Wait && (1..more).contains(&free)
+    }
+
     /// Returns whether a claim is for the only response of its caller, and stays below the ceiling for these.
     fn admits_first_response(&self, claim: &Claim, more: usize) -> bool {
         let ceiling = self.limits.budget.saturating_add(self.limits.budget / FIRST_RESPONSES_PART);

@@ -93,8 +93,11 @@ impl<C: Clone> Ledger<C> {
 
     fn source_for(&self, connection: ConnectionId, claim: &Claim, until: Until, held: usize) -> Option<Source> {
         let standing = self.standing(connection);
-        if standing.share_has(claim, until, claim.bytes - held) {
-            Some(Source::Share)
+        let more = claim.bytes - held;
+        if standing.share_has(claim, until, more) {
+            // The message that overfills the shares takes the turn, so that its line exceeds them only once.
+            let takes_turn = standing.overfills_shares(more) && self.is_turn_free(claim.line);
+            Some(if takes_turn { Source::Turn } else { Source::Share })
         } else if standing.reserve_has(claim, claim.likely_bytes.saturating_sub(held)) {
             Some(Source::Reserve)
         } else {

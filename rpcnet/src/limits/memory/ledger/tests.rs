@@ -114,12 +114,14 @@ fn nested_calls_get_memory_until_their_callers_have_all_turns() {
     assert_eq!([call(TURNS_MAX as u8), call(u8::MAX), call(1)], [Answer::Refused, Answer::Refused, Answer::Waits]);
 }
 
-/// Returns a ledger that requests fill, and a connection whose second response waits for the turn of its first.
+/// Returns a ledger that requests fill, and a connection with one response that has the turn and one that waits for it.
 fn responses_in_turn() -> (Ledger<u8>, ConnectionId, [HoldingId; 2]) {
     let (mut ledger, connections) = ledger(100, 100);
     for &connection in &connections {
         ask(&mut ledger, connection, Use::Request, MESSAGE, Until::Processed);
     }
+    // The first response of a connection needs no turn.
+    ask(&mut ledger, connections[0], Use::Response, MESSAGE, Until::Responded);
     let responses = [(); 2].map(|()| ask(&mut ledger, connections[0], Use::Response, MESSAGE, Until::Transferred));
     assert_eq!(responses.map(|id| ledger.bytes(id)), [MESSAGE, 0]);
     (ledger, connections[0], responses)
