@@ -187,9 +187,9 @@ fn connection_lost() -> RpcError {
     RpcError::new(ErrorKind::Connection, Executed::Maybe, message)
 }
 
-/// The number of probes of one silence, a [`GRACE`] apart, that another process must answer. A balancer can send single
-/// packets to the wrong replica.
-const FOREIGN_RESETS_MAX: u32 = 5;
+/// The number of probes of one silence, a [`GRACE`] apart, that another process must answer. They take 3 s, because a
+/// balancer may send packets to the wrong replica while its table changes. Meanwhile, the silence steers calls away.
+const FOREIGN_RESETS_MAX: u32 = 16;
 
 /// A peer is probed at least this often in the time for which it may be silent.
 const PROBES_PER_TOLERANCE: u32 = 3;
@@ -331,6 +331,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn resets_of_another_process_end_the_connection_only_if_they_persist() {
+        const MISROUTED: Duration = Duration::from_secs(2);
         let peer = Peer::paused();
         let _call = peer.health.permits.try_acquire();
         let mut watching = pin!(peer.watch(DEFAULT));
@@ -342,13 +343,13 @@ mod tests {
         };
         for _ in 0..3 {
             time_until(peer.health.silent(), &mut watching).await;
-            time_until(reset_for(3 * GRACE), &mut watching).await;
+            time_until(reset_for(MISROUTED), &mut watching).await;
             time_until(sleep(MINUTE), &mut watching).await;
             peer.health.path.record_received();
             time_until(peer.health.heard(), &mut watching).await;
         }
         time_until(peer.health.silent(), &mut watching).await;
-        let (error, ()) = tokio::join!(watching, reset_for(5 * GRACE));
+        let (error, ()) = tokio::join!(watching, reset_for(2 * MISROUTED));
         assert!(error.to_string().contains("does not know it"), "{error}");
     }
 

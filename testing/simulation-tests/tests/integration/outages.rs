@@ -199,7 +199,8 @@ fn call_fails_within_seconds_if_the_restarted_server_has_another_secret() {
             let error = poll.await?.expect_err("the call is lost");
             assert!(error.to_string().contains("does not know it"), "{error}");
             assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::Maybe));
-            assert!(restarted.elapsed() < Duration::from_secs(2), "{:?} after {outage:?}", restarted.elapsed());
+            // Before 2 s have passed, a balancer that misroutes looks the same.
+            assert!((2..4).contains(&restarted.elapsed().as_secs()), "{:?} after {outage:?}", restarted.elapsed());
             Ok(())
         });
     }
