@@ -4,17 +4,22 @@
 pub mod channel {
     pub use crate::{
         call::{
-            AnyRequest, ErrorMessage, FailedAttempts, HttpRequest, Phase, Raw, Response, StreamingCall, Timeline,
-            UnaryCall, Verdict, race,
-            visits::{FAR_APART, Fate, PastVisit},
+            ErrorMessage, HttpRequest, Phase, Response, Timeline, Verdict,
+            visits::{FAR_APART, Fate, PastVisit, Visits},
         },
         channel::{
-            Availability, Behalf, Halves, Pending, Properties, RawChannel, RequestSink, ResponseReceiver,
+            Availability, Behalf, Halves, Pending, Properties, RawChannel, RequestSink, ResponseReceiver, StreamKey,
             StreamObserver,
         },
         error::ABANDONED,
+        outgoing::{AnyCall, AnyRequest, Raw, StreamingCall, UnaryCall},
         proto::Outlook,
     };
+}
+
+/// The attempts of a call.
+pub mod attempts {
+    pub use crate::attempts::*;
 }
 
 /// Calls of methods that are known only at run time.

@@ -33,7 +33,6 @@ pub use crate::{
         error_traits::{Implemented, NotImplemented, RegisterErrors, register as register_error},
         returned::{Classified, Classify, Declared, DeclaredError, NoError, NotResult, Plain, ReturnType},
         sent_error::{Detected, Named, OtherError, Replace, replace, replace_items},
-        signature::{AroundStream, Checked, ErrorOf, MethodOf, OutputOf, OwnStream, Signature},
     },
     channel::{
         Caller, Calls, Channel, Remote,
@@ -51,6 +50,7 @@ pub use crate::{
         EncodedCall, Reply, Service, Serving, Shared,
         supertraits::{self, Serve, ServiceTrait, Supertraits},
     },
+    signature::{AroundStream, Checked, ErrorOf, MethodOf, OutputOf, OwnStream, Signature},
 };
 #[cfg(not(browser))]
 pub use crate::{BlockingRequests, ServerConfig, channel::blocking::Blocking, server::serve};

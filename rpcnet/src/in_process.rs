@@ -6,10 +6,11 @@ use bytes::Bytes;
 
 use crate::{
     PeerIdentity, RpcError, Service,
-    call::{AnyRequest, ConnectionData, Origin, Raw, Response, StreamingCall, UnaryCall, User},
+    call::{ConnectionData, Origin, Response, User},
     channel::{Availability, Channel, Halves, Pending, Properties, RawChannel},
     codec::ResponseLimits,
     dispatch::{LocalSession, Router},
+    outgoing::{AnyRequest, Raw, StreamingCall, UnaryCall},
     proto::Outlook,
 };
 

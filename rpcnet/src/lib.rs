@@ -86,6 +86,7 @@ pub use config::loader as __config;
 pub mod __fuzzing;
 #[doc(hidden)]
 pub mod __private;
+mod attempts;
 #[cfg(not(browser))]
 mod batcher;
 mod call;
@@ -120,6 +121,7 @@ mod login;
 pub mod metrics;
 #[cfg(not(browser))]
 pub mod monitoring;
+mod outgoing;
 #[cfg(all(feature = "plugin", not(browser)))]
 mod plugin;
 pub mod prelude;
@@ -138,6 +140,7 @@ pub mod runtime;
 mod server;
 mod service;
 mod session;
+mod signature;
 mod slots;
 mod sys;
 mod target;

@@ -1,6 +1,6 @@
 //! Guards that count the calls in flight to a worker and record their outcomes.
 
-use std::{fmt, ops::Deref, sync::Arc};
+use std::{fmt, sync::Arc};
 
 use super::worker_stats::WorkerStats;
 use crate::membership::Time;
@@ -34,13 +34,8 @@ pub struct CallGuard(Arc<WorkerStats>);
 /// If the guard is dropped without calling [`end`](Self::end), the call no longer counts as in flight, but its outcome
 /// and duration are not recorded.
 #[must_use = "only `end` updates the statistics of the worker"]
-pub struct TimedCall(Timed<Arc<WorkerStats>>);
-
-/// A [`TimedCall`] that borrows the worker's statistics instead of holding an `Arc`.
-pub(crate) type BorrowedCall<'a> = Timed<&'a WorkerStats>;
-
-pub(crate) struct Timed<E: Deref<Target = WorkerStats>> {
-    stats: E,
+pub struct TimedCall {
+    stats: Arc<WorkerStats>,
     began: Time,
 }
 
@@ -59,41 +54,22 @@ impl Drop for CallGuard {
 
 impl TimedCall {
     pub(crate) fn new(stats: Arc<WorkerStats>, now: Time) -> Self {
-        Self(Timed::new(stats, now))
-    }
-
-    /// Returns the time at which the call began.
-    pub fn started_at(&self) -> Time {
-        self.0.began
-    }
-
-    /// Ends the call and updates the worker's latency, circuit breaker and failure counts.
-    pub fn end(self, now: Time, outcome: CallOutcome) {
-        self.0.end(now, outcome);
-    }
-}
-
-impl<E: Deref<Target = WorkerStats>> Timed<E> {
-    pub(crate) fn new(stats: E, now: Time) -> Self {
         stats.begin_timed();
         Self { stats, began: now }
     }
 
-    pub(crate) fn started_at(&self) -> Time {
+    /// Returns the time at which the call began.
+    pub fn started_at(&self) -> Time {
         self.began
     }
 
-    /// Returns the time of the worker's last response, or the start of this call if that is later.
-    pub(crate) fn answered_at(&self) -> Time {
-        self.stats.answered_at().max(self.began)
-    }
-
-    pub(crate) fn end(self, now: Time, outcome: CallOutcome) {
+    /// Ends the call and updates the worker's latency, circuit breaker and failure counts.
+    pub fn end(self, now: Time, outcome: CallOutcome) {
         self.stats.on_outcome(self.began, now, outcome);
     }
 }
 
-impl<E: Deref<Target = WorkerStats>> Drop for Timed<E> {
+impl Drop for TimedCall {
     fn drop(&mut self) {
         self.stats.end_timed();
     }

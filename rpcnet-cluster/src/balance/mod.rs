@@ -59,7 +59,6 @@ mod worker_tracker;
 mod zones;
 
 pub use balancer::{Balancer, PickRequest};
-pub(crate) use call::BorrowedCall;
 pub use call::{CallGuard, CallOutcome, TimedCall};
 pub use candidates::{CandidateOptions, Candidates};
 pub(crate) use hedging::HedgePermit;

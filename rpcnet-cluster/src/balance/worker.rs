@@ -3,7 +3,7 @@
 use std::{fmt, net::SocketAddr, sync::Arc, time::Duration};
 
 use super::{
-    call::{BorrowedCall, CallGuard, TimedCall},
+    call::{CallGuard, TimedCall},
     load::LoadReport,
     random::affinity_key,
     worker_info::WorkerInfo,
@@ -128,11 +128,6 @@ impl Worker {
     pub fn begin_timed_call(&self, now: Time) -> TimedCall {
         self.0.stats.assignments.on_call();
         TimedCall::new(Arc::clone(&self.0.stats), now)
-    }
-
-    /// Like [`Self::begin_timed_call`], but borrows the statistics.
-    pub(crate) fn begin_borrowed_call(&self, now: Time) -> BorrowedCall<'_> {
-        BorrowedCall::new(&self.0.stats, now)
     }
 
     /// Applies a load report that was received at `now`. Do not pass reports that are older than the duration of a

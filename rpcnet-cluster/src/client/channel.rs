@@ -1,23 +1,28 @@
 //! The channel that connects a generated client to the workers of a cluster.
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{
+    fmt,
+    future::{pending, ready},
+    sync::Arc,
+    time::Duration,
+};
 
 use bytes::Bytes;
+use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use rpcnet::{
     __internal::{
+        attempts::{make_call, start_stream},
         channel::{
-            AnyRequest, Availability, Halves, Outlook, Pending, Properties, Raw, RawChannel, Response, StreamingCall,
-            UnaryCall, Verdict,
+            AnyCall, AnyRequest, Availability, Halves, Outlook, Pending, Properties, Raw, RawChannel, Response,
+            StreamingCall, UnaryCall,
         },
-        queue::Permit,
     },
     Channel, ErrorKind, Executed, RpcError,
 };
 
 use super::{
-    attempts::Attempts,
-    directors::is_last_refusal,
     owner::OwnedKey,
+    route::ClusterRoute,
     shared::{Handle, Shared},
     worker_group::{Group, Picked, Snapshot},
 };
@@ -93,6 +98,9 @@ impl ClusterChannel {
     /// | is busy or silent | wait for it, or for the next owner |
     /// | is unreachable | wait for it, or for gossip's verdict; fail with another source or with [`with_fail_fast`](rpcnet::ClientConfigBuilder::with_fail_fast) |
     /// | is lost while it has the call | are repeated at the next or the restarted owner if they are `idempotent` |
+    ///
+    /// A stream of responses follows its key. When the key gets another owner, a resumable stream moves there. Any
+    /// other one has a second to complete, and then ends with [`ErrorKind::Connection`], unless its worker drains.
     ///
     /// ```
     /// # #[rpcnet::service]
@@ -211,8 +219,8 @@ impl ClusterChannel {
     async fn call_encoded(&self, name: &str, message: Bytes, idempotent: bool) -> Result<Bytes, RpcError> {
         let answer = async {
             let call = UnaryCall::raw(name, self.properties().default_timeout(), idempotent);
-            let answer = self.dispatch(name, &call, &mut Raw(message)).await;
-            answer.map_err(|error| call.timeline().explain(error, None))?.into_result()
+            let route = ClusterRoute::new(self, name, AnyCall::Unary(&call))?;
+            make_call(route, &call, &mut Raw(message)).await?.into_result()
         };
         answer.await.map_err(|error| error.in_call(name.to_owned()))
     }
@@ -231,26 +239,23 @@ impl ClusterChannel {
         self.inner.group.as_ref().map_err(unusable)
     }
 
-    /// Returns the worker of which the call has a permit, or picks one that it has not tried yet.
-    pub(super) fn pick(&self, attempts: &mut Attempts<'_>) -> Option<(Picked, Option<Permit>)> {
-        if let Some((next, admitted)) = attempts.next.take() {
-            return Some((next, Some(admitted)));
-        }
-        let snapshot = attempts.group.snapshot();
-        if attempts.awaits_other_worker(&snapshot) {
+    /// Picks a worker that the call has not tried yet.
+    pub(super) fn pick(&self, route: &mut ClusterRoute<'_>) -> Option<Picked> {
+        let snapshot = route.group.snapshot();
+        if route.awaits_other_worker(&snapshot) {
             return None;
         }
-        if let Some(kind) = attempts.kind {
-            attempts.shunned = snapshot.candidates().shunned_for(kind, &attempts.request(&snapshot));
+        if let Some(kind) = route.kind {
+            route.shunned = snapshot.candidates().shunned_for(kind, &route.request(&snapshot));
         }
-        let request = attempts.request(&snapshot);
+        let request = route.request(&snapshot);
         let mut picked = self.pick_from(&snapshot, request)?;
-        if snapshot.has_better_than(&picked, attempts.method_id, &request) {
-            let unable = snapshot.unable_to_serve(attempts.method_id, &request);
+        if snapshot.has_better_than(&picked, route.method_id, &request) {
+            let unable = snapshot.unable_to_serve(route.method_id, &request);
             let other = self.pick_from(&snapshot, request.with_excluded(&unable));
-            picked = other.filter(|other| self.check_accepted(other, attempts).is_ok()).unwrap_or(picked);
+            picked = other.filter(|other| self.check_accepted(other, route).is_ok()).unwrap_or(picked);
         }
-        Some((picked, None))
+        Some(picked)
     }
 
     #[inline]
@@ -292,8 +297,13 @@ impl ClusterChannel {
     }
 
     /// Returns the hedging state of the method, if this call may be hedged.
-    pub(super) fn hedging(&self, call: &UnaryCall, now: Time) -> Option<Arc<Hedging>> {
-        if call.is_idempotent() { self.shared().hedging.as_ref()?.for_call(call.method_id(), now) } else { None }
+    pub(super) fn hedging(&self, call: AnyCall<'_>, now: Time) -> Option<Arc<Hedging>> {
+        match call {
+            AnyCall::Unary(call) if call.is_idempotent() => {
+                self.shared().hedging.as_ref()?.for_call(call.method_id(), now)
+            }
+            _ => None,
+        }
     }
 }
 
@@ -305,39 +315,43 @@ impl RawChannel for ClusterChannel {
     }
 
     fn unary<'a>(&'a self, call: &'a UnaryCall, request: AnyRequest<'a>) -> Pending<'a, Response> {
-        Box::pin(async move {
-            let answer = self.dispatch(call.method(), call, request).await;
-            // If the call was sent, its error already contains the worker's address.
-            answer.map_err(|error| call.timeline().explain(error, None))
-        })
+        match ClusterRoute::new(self, call.method(), AnyCall::Unary(call)) {
+            Ok(route) => make_call(route, call, request),
+            Err(error) => Box::pin(ready(Err(error))),
+        }
     }
 
     fn streaming<'a>(&'a self, call: &'a mut StreamingCall, first: Option<&'a [u8]>) -> Pending<'a, Halves> {
-        Box::pin(async move {
-            let started = match call.ticket() {
-                Some(_) => Box::pin(self.dispatch_resumption(call, first)).await,
-                None => self.dispatch_stream(call, first).await,
-            };
-            started.map_err(|error| call.timeline().explain(error, None))
-        })
+        match ClusterRoute::new(self, call.method(), AnyCall::Streaming(call)) {
+            Ok(route) => start_stream(route, call, first),
+            Err(error) => Box::pin(ready(Err(error))),
+        }
     }
 
-    fn may_repeat(&self, call: &mut StreamingCall, error: &RpcError, verdict: Verdict) -> bool {
-        match verdict {
-            Verdict::Resend => !is_last_refusal(error, call.failed_at().len()),
-            Verdict::Retry => self.try_retry_stream(call, error),
-            Verdict::Fail => false,
-        }
+    fn next_change(&self, method_id: u64) -> BoxFuture<'_, ()> {
+        let Ok(group) = self.group() else { return Box::pin(pending()) };
+        let mut snapshots = group.changes();
+        // The snapshot stays the same if a director gets workers, or if a silence ends before the snapshot shows it.
+        let snapshot = group.snapshot();
+        let healths = snapshot.members().iter().map(|member| member.connection.health());
+        let unsettled = healths.filter(|health| health.is_director() || health.outlook(method_id) != Outlook::Served);
+        let mut healths: FuturesUnordered<_> = unsettled.map(|health| health.next_change()).collect();
+        Box::pin(async move {
+            tokio::select! {
+                _ = snapshots.changed() => {}
+                Some(()) = healths.next() => {}
+            }
+        })
     }
 
     fn availability(&self, call: &StreamingCall) -> Availability {
         if self.group().map_or(true, |group| group.snapshot().unconnected.is_closed) {
             return Availability::Never;
         }
-        // A call starts on only one worker beside a silent one.
-        let has_attempts = call.silent_attempts() <= 1 && call.attempt_count() < self.shared().settings.attempts_max;
-        let is_served = self.outlook(call.method_id(), call.version_id()) == Outlook::Served;
-        if has_attempts && is_served { Availability::Now } else { Availability::Later }
+        match self.outlook(call.method_id(), call.version_id()) {
+            Outlook::Served => Availability::Now,
+            _ => Availability::Later,
+        }
     }
 
     fn outlook(&self, method_id: u64, version_id: u64) -> Outlook {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use rpcnet::__internal::queue::Waiter;
 use tokio::time::Instant;
 
-use super::{attempts::Attempts, channel::ClusterChannel, worker_group::Picked};
+use super::{channel::ClusterChannel, route::ClusterRoute, worker_group::Picked};
 use crate::balance::{
     LoadBalancingStrategy::{Affinity, ZoneAware},
     PickRequest, Worker,
@@ -22,7 +22,7 @@ pub(super) struct Preference {
 
 impl ClusterChannel {
     /// Returns the preference of a call whose worker has no slot for it.
-    pub(super) fn preference(&self, picked: &Picked, attempts: &Attempts<'_>, waiter: &Waiter) -> Option<Preference> {
+    pub(super) fn preference(&self, picked: &Picked, route: &ClusterRoute<'_>, waiter: &Waiter) -> Option<Preference> {
         if self.owned_key().is_some() {
             return None;
         }
@@ -39,7 +39,7 @@ impl ClusterChannel {
         };
         let workers = if strategy == Some(ZoneAware) {
             let zone = picked.worker.zone()?;
-            let snapshot = attempts.group.snapshot();
+            let snapshot = route.group.snapshot();
             snapshot.workers().iter().filter(|worker| worker.zone() == Some(zone)).map(Worker::key).collect()
         } else {
             vec![picked.worker.key()]
@@ -50,13 +50,13 @@ impl ClusterChannel {
     }
 
     /// Lets the strategy choose among the workers that could start the call now.
-    pub(super) fn pick_free(&self, attempts: &Attempts<'_>, waiter: &Waiter) -> Option<Picked> {
-        let snapshot = attempts.group.snapshot();
-        let request = attempts.request(&snapshot);
+    pub(super) fn pick_free(&self, route: &ClusterRoute<'_>, waiter: &Waiter) -> Option<Picked> {
+        let snapshot = route.group.snapshot();
+        let request = route.request(&snapshot);
         let is_free = |member: &Picked| {
             snapshot.is_eligible(member, &request)
                 && member.connection.can_admit(waiter)
-                && !snapshot.has_better_than(member, attempts.method_id, &request)
+                && !snapshot.has_better_than(member, route.method_id, &request)
         };
         let busy = snapshot.members().iter().filter(|member| !is_free(member));
         let busy: Vec<_> = busy.map(|member| member.worker.key()).collect();
@@ -64,7 +64,7 @@ impl ClusterChannel {
             return None;
         }
         let picked = self.pick_from(&snapshot, request.with_excluded(&busy))?;
-        self.check_accepted(&picked, attempts).ok().map(|()| picked)
+        self.check_accepted(&picked, route).ok().map(|()| picked)
     }
 
     /// Checks that the balancer would send the call to `offered`.
@@ -72,12 +72,12 @@ impl ClusterChannel {
     /// # Errors
     ///
     /// Returns the keys of the workers that it would use instead.
-    pub(super) fn check_accepted(&self, offered: &Picked, attempts: &Attempts<'_>) -> Result<(), Vec<u64>> {
+    pub(super) fn check_accepted(&self, offered: &Picked, route: &ClusterRoute<'_>) -> Result<(), Vec<u64>> {
         if self.balancer().as_built_in().is_some() || self.owned_key().is_some() {
             return Ok(());
         }
-        let snapshot = attempts.group.snapshot();
-        let request = PickRequest { now: self.shared().now(), key: self.affinity_key(), ..attempts.request(&snapshot) };
+        let snapshot = route.group.snapshot();
+        let request = PickRequest { now: self.shared().now(), key: self.affinity_key(), ..route.request(&snapshot) };
         let pick_except = |keys: &[u64]| {
             let excluded = [request.excluded, keys].concat();
             let request = request.with_excluded(&excluded);

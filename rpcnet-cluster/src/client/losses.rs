@@ -8,46 +8,130 @@ use std::{future::pending, sync::Arc, time::Duration};
 use futures::future::join_all;
 use rpcnet::{
     __internal::{
-        channel::{FAR_APART, Fate, Outlook, PastVisit, StreamingCall},
+        attempts::CallAttempts,
+        channel::{AnyCall, FAR_APART, Fate, PastVisit, StreamingCall},
         timing::{timeout, timeout_at},
     },
     ErrorKind, Executed, RpcError,
 };
 use tokio::time::Instant;
 
-use super::worker_group::{Group, Member, Snapshot};
+use super::{
+    route::ClusterRoute,
+    worker_group::{Group, Member, Snapshot},
+};
 
 /// Records that a stream was sent to `member`.
 pub(super) fn record_visit(call: &StreamingCall, member: &Member) {
     if call.is_repeatable() {
         let health = Arc::clone(member.connection.health());
-        call.record_visit(member.worker.key(), move || health.fate());
+        let mut recoveries_at_end = None;
+        let fate = move || {
+            // The first look is at the end of the visit. The silence of a worker that answers after that was no loss.
+            let has_recovered = *recoveries_at_end.get_or_insert_with(|| health.recoveries()) != health.recoveries();
+            Some(health.fate()).filter(|fate| *fate == Fate::Broken || !has_recovered).unwrap_or(Fate::Drained)
+        };
+        call.visits().add(member.worker.key(), member.worker.info().generation, fate);
     }
 }
 
-/// Returns whether a stream has left a worker for another reason than a drain.
-pub(super) fn may_have_lost_worker(call: &StreamingCall) -> bool {
-    call.visits().iter().any(|visit| visit.fate != Fate::Drained)
+impl ClusterRoute<'_> {
+    /// Returns whether the call may have lost a worker.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a stream has crashed too many.
+    pub(super) fn check_losses(&self, attempts: &CallAttempts) -> Result<bool, RpcError> {
+        let AnyCall::Streaming(call) = self.call else { return Ok(attempts.losses() + attempts.running() > 0) };
+        check(&broken_by(call), self.shared.settings.attempts_max)?;
+        Ok(attempts.running() > 0 || call.visits().past().iter().any(|visit| visit.fate != Fate::Drained))
+    }
+
+    /// Returns the number of workers that the call has lost, including silent ones.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a stream has lost too many.
+    pub(super) fn count_losses(&self, attempts: &CallAttempts) -> Result<u32, RpcError> {
+        let AnyCall::Streaming(call) = self.call else { return Ok(attempts.losses() + attempts.running()) };
+        let lost = lost_by(call, &self.group.snapshot());
+        check(&lost, self.shared.settings.attempts_max)?;
+        Ok(lost.len() as u32)
+    }
+
+    /// Delays a call that has lost several workers.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a stream can no longer start in time. A resumable one then makes another call.
+    pub(super) async fn pause_after_losses(&self, attempts: &mut CallAttempts) -> Result<(), RpcError> {
+        if let AnyCall::Streaming(call) = self.call
+            && call.is_resumption()
+        {
+            self.wait_for_calm(call, attempts).await?;
+        }
+        scatter(self.count_losses(attempts)?, self.call.deadline()).await;
+        Ok(())
+    }
+
+    /// Records that no worker is left for a stream. That excuses its losses, unless they could end it: hosts that it has
+    /// crashed may all be down.
+    pub(super) fn on_outage(&self, attempts: &mut CallAttempts) {
+        if let AnyCall::Streaming(call) = self.call
+            && lost_by(call, &self.group.snapshot()).len() < losses_max(self.shared.settings.attempts_max)
+        {
+            call.visits().clear();
+            attempts.forget_losses();
+        }
+    }
+
+    /// Waits until no worker has been lost for twice as long as the last call of a stream has lasted. Clears the
+    /// stream's record if workers keep failing without it.
+    async fn wait_for_calm(&self, call: &StreamingCall, attempts: &mut CallAttempts) -> Result<(), RpcError> {
+        let (group, attempts_max) = (self.group, self.shared.settings.attempts_max);
+        let mut changes = group.changes();
+        let deadline = call.start_deadline();
+        loop {
+            let lost = lost_by(call, &group.snapshot());
+            let Some(last) = lost.last().filter(|_| needs_trial(&lost, attempts_max)) else { return Ok(()) };
+            let calm = (2 * last.lasted).clamp(DETECTION_TIME, FAR_APART);
+            let last_loss = group.last_loss().map_or(last.ended_at, |at| at.max(last.ended_at));
+            if self.is_outage() || (last_loss > last.ended_at + calm && call.visits().use_excuse()) {
+                call.visits().clear();
+                attempts.forget_losses();
+                return Ok(());
+            }
+            if timeout_at(deadline.min(last_loss + calm), changes.changed()).await.is_ok() {
+                continue;
+            }
+            if Instant::now() >= deadline {
+                let reason = "the stream has lost several workers, and waits until none crashes";
+                return Err(super::deadline_exceeded(reason));
+            }
+            if all_answer(group, deadline).await {
+                return Ok(());
+            }
+            group.record_loss();
+        }
+    }
 }
 
 /// Returns the visits whose connections have broken since the last progress of a stream.
-pub(super) fn broken_by(call: &StreamingCall) -> Vec<PastVisit> {
-    call.visits().into_iter().filter(|visit| visit.fate == Fate::Broken).collect()
+fn broken_by(call: &StreamingCall) -> Vec<PastVisit> {
+    call.visits().past().into_iter().filter(|visit| visit.fate == Fate::Broken).collect()
 }
 
 /// Returns the visits whose workers a stream has lost since its last progress.
-pub(super) fn lost_by(call: &StreamingCall, snapshot: &Snapshot) -> Vec<PastVisit> {
-    let is_back = |key: u64| {
-        let mut members = snapshot.members().iter();
-        members.any(|member| member.worker.key() == key && member.connection.health().fate() == Fate::Open)
+fn lost_by(call: &StreamingCall, snapshot: &Snapshot) -> Vec<PastVisit> {
+    let run_of = |key: u64| {
+        let mut connected = snapshot.members().iter().filter(|member| member.connection.health().fate() == Fate::Open);
+        connected.find(|member| member.worker.key() == key).map(|member| member.worker.info().generation)
     };
-    let is_lost =
-        |visit: &PastVisit| visit.fate == Fate::Broken || (visit.fate == Fate::Silent && !is_back(visit.worker));
-    call.visits().into_iter().filter(is_lost).collect()
+    call.visits().past().into_iter().filter(|visit| visit.is_lost(run_of(visit.worker))).collect()
 }
 
 /// Checks that a stream may start on one more worker after it has lost `lost`.
-pub(super) fn check(lost: &[PastVisit], attempts_max: u32) -> Result<(), RpcError> {
+fn check(lost: &[PastVisit], attempts_max: u32) -> Result<(), RpcError> {
     let repeats = matches!(lost, [.., previous, last] if are_alike(previous.lasted, last.lasted));
     let losses: usize = lost.iter().map(|visit| 1 + visit.earlier_losses).sum();
     let losses_max = losses_max(attempts_max);
@@ -71,48 +155,6 @@ fn are_alike(previous: Duration, last: Duration) -> bool {
     previous.abs_diff(last) <= previous / DEVIATION_DIVISOR + DETECTION_TIME
 }
 
-/// Delays a stream that has lost several workers.
-///
-/// # Errors
-///
-/// Returns an error if the call can no longer start in time. A resumable stream then makes another one.
-pub(super) async fn delay_stream(call: &mut StreamingCall, group: &Group, attempts_max: u32) -> Result<(), RpcError> {
-    if call.is_resumption() {
-        wait_for_calm(call, group, attempts_max).await?;
-    }
-    let lost = lost_by(call, &group.snapshot());
-    scatter(lost.len() as u32, call.start_deadline()).await;
-    Ok(())
-}
-
-/// Waits until no worker has been lost for twice as long as the last call of a stream has lasted. Clears the stream's
-/// record if workers keep failing without it.
-async fn wait_for_calm(call: &mut StreamingCall, group: &Group, attempts_max: u32) -> Result<(), RpcError> {
-    let mut changes = group.changes();
-    let deadline = call.start_deadline();
-    loop {
-        let lost = lost_by(call, &group.snapshot());
-        let Some(last) = lost.last().filter(|_| needs_trial(&lost, attempts_max)) else { return Ok(()) };
-        let calm = (2 * last.lasted).clamp(DETECTION_TIME, FAR_APART);
-        let last_loss = group.last_loss().map_or(last.ended_at, |at| at.max(last.ended_at));
-        let is_outage = group.snapshot().outlook(call.method_id(), call.version_id()) != Outlook::Served;
-        if is_outage || (last_loss > last.ended_at + calm && call.use_excuse()) {
-            call.record_outage();
-            return Ok(());
-        }
-        if timeout_at(deadline.min(last_loss + calm), changes.changed()).await.is_ok() {
-            continue;
-        }
-        if Instant::now() >= deadline {
-            return Err(super::deadline_exceeded("the stream has lost several workers, and waits until none crashes"));
-        }
-        if all_answer(group, deadline).await {
-            return Ok(());
-        }
-        group.record_loss();
-    }
-}
-
 /// Pings all workers, because the crash of an idle one may not have been noticed.
 async fn all_answer(group: &Group, deadline: Instant) -> bool {
     let members = group.snapshot().members().to_vec();
@@ -122,7 +164,7 @@ async fn all_answer(group: &Group, deadline: Instant) -> bool {
 
 /// Pauses for a random time after repeated losses. Calls that fail together would otherwise get the same next worker or
 /// batch, together with the call that crashes it.
-pub(super) async fn scatter(lost: u32, deadline: Instant) {
+async fn scatter(lost: u32, deadline: Instant) {
     if lost > 1 {
         let time_left = deadline.saturating_duration_since(Instant::now());
         let pause = PAUSE_MAX.min(time_left / TIME_LEFT_DIVISOR).mul_f64(super::unit());
@@ -158,7 +200,7 @@ mod tests {
     async fn crashes(workers: u64) -> Option<u64> {
         let call = StreamingCall::raw("tokens", Duration::from_secs(1));
         for crash in 1..20 {
-            call.record_visit(crash % workers, || Fate::Broken);
+            call.visits().add(crash % workers, 0, || Fate::Broken);
             advance(Duration::from_secs(1 + 3 * (crash % 2))).await;
             if check(&broken_by(&call), STREAM_ATTEMPTS_MIN).is_err() {
                 return Some(crash);

@@ -1,6 +1,5 @@
 //! The cluster client: calls to the workers of a cluster, with load balancing and retries.
 
-mod attempts;
 mod broadcast;
 mod builder;
 mod channel;
@@ -11,20 +10,23 @@ mod directors;
 mod first_attempts;
 mod hedge;
 mod hedging_by_method;
+mod keyed_stream;
 #[cfg(feature = "config")]
 mod loader;
 mod losses;
 mod missing_methods;
 mod observer;
+mod outcomes;
 mod own_slot;
 mod owner;
 mod queue;
 mod resilience;
-mod retry_policy;
 mod retry_state;
+mod route;
+mod search;
 mod shared;
-mod streaming;
-mod unary;
+mod stream_tracker;
+mod tracker;
 mod verdicts;
 mod worker_group;
 

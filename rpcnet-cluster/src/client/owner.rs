@@ -1,13 +1,10 @@
 //! Calls that only one worker can take: the owner of their key, or a given node.
 
-use rpcnet::{
-    __internal::channel::{Outlook, StreamingCall},
-    ErrorKind, RpcError,
-};
+use rpcnet::{__internal::channel::Outlook, ErrorKind, RpcError};
 
 use super::{
-    attempts::Attempts,
     channel::ClusterChannel,
+    route::ClusterRoute,
     worker_group::{Availability, Listed, Picked, Snapshot},
 };
 use crate::{
@@ -90,14 +87,9 @@ impl ClusterChannel {
         let is_lost = matches!(failure.kind(), ErrorKind::Connection | ErrorKind::Draining);
         self.owned_key().is_some() && is_lost && !failure.is_behind_director()
     }
-
-    /// Returns the workers that a stream avoids after `failure`.
-    pub(super) fn avoided_after(&self, call: &StreamingCall, failure: &RpcError) -> TriedWorkers {
-        if self.may_return_after(failure) { TriedWorkers::NONE } else { TriedWorkers::of_keys(call.failed_at()) }
-    }
 }
 
-impl Attempts<'_> {
+impl ClusterRoute<'_> {
     /// Returns whether `snapshot` lacks a change of the cluster that the caller may have seen.
     pub(super) fn is_ahead_of(&mut self, snapshot: &Snapshot) -> bool {
         let source = &self.channel.shared().source;

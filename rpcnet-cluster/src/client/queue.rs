@@ -13,11 +13,12 @@ use rpcnet::{
 use tokio::task::{unconstrained, yield_now};
 
 use super::{
-    attempts::Attempts,
     channel::ClusterChannel,
     choice::Preference,
     owner::OwnedKey,
+    route::{ClusterRoute, NextWorker},
     shared::Clock,
+    tracker::Role,
     worker_group::{Availability, Group, Picked},
 };
 use crate::balance::{CallKind, PickRequest, TriedWorkers, Worker};
@@ -29,50 +30,53 @@ impl ClusterChannel {
     /// Waits until a worker is available for a call that has found no worker. Its request has `bytes`.
     pub(super) async fn wait_for_worker(
         &self,
-        attempts: &mut Attempts<'_>,
+        route: &mut ClusterRoute<'_>,
         waiter: Waiter,
+        role: Role,
         bytes: usize,
     ) -> Result<(), RpcError> {
-        let group = attempts.group;
+        let group = route.group;
         let mut changes = group.changes();
-        if self.has_worker(attempts)? {
+        if self.has_worker(route)? {
             return Ok(());
         }
         let wait = async {
             // The channel can't be closed, since the sender lives as long as the client.
             while timeout_at(waiter.starts_by, changes.changed()).await.is_ok() {
-                if self.has_worker(attempts)? {
+                if self.has_worker(route)? {
                     return Ok(());
                 }
             }
             let reason = self.reason_without_worker(group);
-            Err(attempts.state.with_last_peer(super::deadline_exceeded(&reason)))
+            Err(route.state.with_last_peer(super::deadline_exceeded(&reason)))
         };
-        let waited = group.queue.hold(&waiter, bytes, false, wait).await;
-        waited.map_err(|error| attempts.state.with_executed(error))
+        match role {
+            Role::Beside => wait.await,
+            _ => group.queue.hold(&waiter, bytes, false, wait).await,
+        }
     }
 
     /// Returns whether a worker is available now. Fails if the call should not wait for one.
-    fn has_worker(&self, attempts: &mut Attempts<'_>) -> Result<bool, RpcError> {
-        attempts.reset_skipped();
-        let group = attempts.group;
+    fn has_worker(&self, route: &mut ClusterRoute<'_>) -> Result<bool, RpcError> {
+        route.reset_skipped();
+        let group = route.group;
         let snapshot = group.snapshot();
         if snapshot.unconnected.is_closed {
-            return Err(attempts.state.with_executed(super::closed()));
+            return Err(super::closed());
         }
-        if attempts.awaits_other_worker(&snapshot) {
+        if route.awaits_other_worker(&snapshot) {
             return Ok(false);
         }
-        let lacking = snapshot.workers_without(attempts.version_id);
+        let lacking = snapshot.workers_without(route.version_id);
         let is_unknown = match self.owned_key() {
             Some(key) => snapshot.owner(key).is_some_and(|owner| lacking.contains(&owner.key())),
             None => !lacking.is_empty(),
         };
-        let waits_for_new_workers = self.wait_for_ready() && !attempts.state.has_failed_worker() && !is_unknown;
-        match self.availability_in(&snapshot, attempts.version_id, attempts.state.tried()) {
+        let waits_for_new_workers = self.wait_for_ready() && !route.state.has_failed_worker() && !is_unknown;
+        match self.availability_in(&snapshot, route.version_id, route.state.tried()) {
             Availability::Available => return Ok(true),
             Availability::Pending => return Ok(false),
-            Availability::Exhausted if attempts.is_ahead_of(&snapshot) => return Ok(false),
+            Availability::Exhausted if route.is_ahead_of(&snapshot) => return Ok(false),
             Availability::Exhausted => {}
         }
         if snapshot.workers().is_empty() {
@@ -81,10 +85,10 @@ impl ClusterChannel {
         if waits_for_new_workers {
             return Ok(false);
         }
-        Err(match attempts.state.take_failure() {
+        Err(match route.state.last_failure().cloned() {
             Some(failure) if failure.kind() != ErrorKind::UnknownMethod => failure,
             None if !is_unknown => super::no_worker(self.reason_without_worker(group)),
-            _ => attempts.state.with_executed(snapshot.unknown_method(attempts.version_id, &group.filter)),
+            _ => snapshot.unknown_method(route.version_id, &group.filter),
         })
     }
 
@@ -99,32 +103,33 @@ impl ClusterChannel {
     pub(super) async fn find_permit(
         &self,
         picked: Picked,
-        attempts: &mut Attempts<'_>,
+        route: &mut ClusterRoute<'_>,
         waiter: Waiter,
+        role: Role,
         size: &mut (dyn FnMut() -> usize + Send),
     ) -> Result<(), RpcError> {
         if let Some(refusal) = picked.connection.rejection() {
-            if attempts.skip(&picked, refusal) {
+            if route.skip(&picked, refusal) {
                 // The snapshot is outdated. Yield to the task that updates it.
                 yield_now().await;
             }
             return Ok(());
         }
         if let Some(permit) = picked.connection.try_admit(&waiter) {
-            attempts.next = Some((picked, permit));
+            route.next = NextWorker::Admitted(picked, permit);
             return Ok(());
         }
-        let preference = self.preference(&picked, attempts, &waiter);
+        let preference = self.preference(&picked, route, &waiter);
         if preference.is_none()
-            && let Some(other) = self.pick_free(attempts, &waiter)
+            && let Some(other) = self.pick_free(route, &waiter)
             && let Some(permit) = other.connection.try_admit(&waiter)
         {
-            attempts.next = Some((other, permit));
+            route.next = NextWorker::Admitted(other, permit);
             return Ok(());
         }
-        attempts.reset_skipped();
+        route.reset_skipped();
         if let Err(refusal) = picked.connection.check_wait(&waiter) {
-            attempts.on_not_sent(&picked, refusal);
+            route.on_refused(&picked, refusal);
             return Ok(());
         }
         let waits_for_slot = picked.connection.slot_interval(&waiter).is_some();
@@ -132,36 +137,31 @@ impl ClusterChannel {
         let worker = picked.worker.clone();
         let drained = picked.connection.drained();
         drop(picked);
-        let wait = self.wait_with(preference, attempts, &waiter);
-        let wait = wait.map(|found| found.map_err(|error| attempts.state.named(error, &worker)));
-        let found = attempts.group.queue.hold(&waiter, size(), waits_for_slot, wait).await;
-        attempts.next = found.map_err(|error| attempts.state.with_executed(error))?;
-        attempts.refresh_clock();
-        if attempts.next.is_none()
-            && let Some(reason) = unconstrained(drained).now_or_never()
-        {
+        let wait = self.wait_with(preference, route, &waiter);
+        let wait = wait.map(|found| found.map_err(|error| error.at_peer(Some(worker.id().text()))));
+        let found = match role {
+            // The call counts at the workers of its other attempts, so it takes no place in the queue.
+            Role::Beside => wait.await?,
+            _ => route.group.queue.hold(&waiter, size(), waits_for_slot, wait).await?,
+        };
+        route.refresh_clock();
+        if let Some((next, permit)) = found {
+            route.next = NextWorker::Admitted(next, permit);
+        } else if let Some(reason) = unconstrained(drained).now_or_never() {
             // This is the call's error if no other worker appears.
-            attempts.state.skip(&worker, reason.with_executed(Executed::No));
+            route.state.skip(&worker, reason.with_executed(Executed::No));
         }
-        Ok(())
-    }
-
-    /// Waits until a worker that the call has not tried has a permit, and makes it the call's next worker. Also returns
-    /// if no such worker is left.
-    pub(super) async fn wait_in_line(&self, attempts: &mut Attempts<'_>, waiter: &Waiter) -> Result<(), RpcError> {
-        attempts.next = self.wait_for_accepted(attempts, waiter).await?;
-        attempts.refresh_clock();
         Ok(())
     }
 
     /// For all but its preferred workers, the call arrives when its preference ends. So even in a long queue, a worker
     /// takes its own calls first.
-    async fn wait_with(&self, preference: Option<Preference>, attempts: &Attempts<'_>, waiter: &Waiter) -> Found {
+    async fn wait_with(&self, preference: Option<Preference>, route: &ClusterRoute<'_>, waiter: &Waiter) -> Found {
         let Some(Preference { workers, until }) = preference else {
-            return self.wait_for_accepted(attempts, waiter).await;
+            return self.wait_for_accepted(route, waiter).await;
         };
         let waiter = &waiter.with_alternative();
-        let mut preferred = std::pin::pin!(self.wait_for(Some(workers), attempts, waiter));
+        let mut preferred = std::pin::pin!(self.wait_for(Some(workers), route, waiter));
         if let Ok(found) = timeout_at(until, &mut preferred).await {
             return found;
         }
@@ -169,48 +169,48 @@ impl ClusterChannel {
         tokio::select! {
             biased;
             found = preferred => found,
-            found = self.wait_for_accepted(attempts, &latecomer) => found,
+            found = self.wait_for_accepted(route, &latecomer) => found,
         }
     }
 
-    async fn wait_for_accepted(&self, attempts: &Attempts<'_>, waiter: &Waiter) -> Found {
+    async fn wait_for_accepted(&self, route: &ClusterRoute<'_>, waiter: &Waiter) -> Found {
         if let Some(key) = self.owned_key() {
-            return self.wait_for_owner(key, attempts, waiter).await;
+            return self.wait_for_owner(key, route, waiter).await;
         }
-        let Some((offered, permit)) = self.wait_for(None, attempts, waiter).await? else { return Ok(None) };
-        let mut changes = attempts.group.changes();
-        let Err(accepted) = self.check_accepted(&offered, attempts) else { return Ok(Some((offered, permit))) };
+        let Some((offered, permit)) = self.wait_for(None, route, waiter).await? else { return Ok(None) };
+        let mut changes = route.group.changes();
+        let Err(accepted) = self.check_accepted(&offered, route) else { return Ok(Some((offered, permit))) };
         drop((offered, permit));
         tokio::select! {
             biased;
-            found = self.wait_for(Some(accepted), attempts, waiter) => found,
+            found = self.wait_for(Some(accepted), route, waiter) => found,
             // The balancer may accept a new worker.
             _ = changes.changed() => Ok(None),
         }
     }
 
     /// Waits for a permit of the key's owner, until the key has another one.
-    async fn wait_for_owner(&self, key: OwnedKey, attempts: &Attempts<'_>, waiter: &Waiter) -> Found {
-        let mut changes = attempts.group.changes();
-        let current_owner = || attempts.group.snapshot().owner(key).map(Worker::key);
+    async fn wait_for_owner(&self, key: OwnedKey, route: &ClusterRoute<'_>, waiter: &Waiter) -> Found {
+        let mut changes = route.group.changes();
+        let current_owner = || route.group.snapshot().owner(key).map(Worker::key);
         let owner = current_owner();
         tokio::select! {
             biased;
             _ = changes.wait_for(|_| current_owner() != owner) => Ok(None),
-            found = self.wait_for(Some(owner.into_iter().collect()), attempts, waiter) => found,
+            found = self.wait_for(Some(owner.into_iter().collect()), route, waiter) => found,
         }
     }
 
     /// Waits for a permit of one of these `workers`, or of any.
-    async fn wait_for(&self, workers: Option<Vec<u64>>, attempts: &Attempts<'_>, waiter: &Waiter) -> Found {
-        let group = attempts.group;
-        let avoided = attempts.state.tried().keys().to_vec();
+    async fn wait_for(&self, workers: Option<Vec<u64>>, route: &ClusterRoute<'_>, waiter: &Waiter) -> Found {
+        let group = route.group;
+        let avoided = route.state.tried().keys().to_vec();
         let key = LineKey {
-            method_id: attempts.method_id,
-            version_id: attempts.version_id,
+            method_id: route.method_id,
+            version_id: route.version_id,
             is_stream: waiter.is_stream,
             avoided,
-            failing_kind: attempts.kind.filter(|_| !attempts.shunned.is_empty()),
+            failing_kind: route.kind.filter(|_| !route.shunned.is_empty()),
             workers,
         };
         let found = group.queue.acquire(key, waiter, |key| key.suppliers(group, self.shared().clock)).await?;

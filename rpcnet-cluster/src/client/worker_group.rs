@@ -5,11 +5,7 @@ use std::{collections::HashMap, sync::Arc};
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use rpcnet::{
-    __internal::{
-        channel::{Fate, Timeline},
-        connection::ConnectionHealth,
-        queue::Queue,
-    },
+    __internal::{channel::Fate, connection::ConnectionHealth, queue::Queue},
     ErrorKind, Executed, RpcError,
 };
 use tokio::{sync::watch, time::Instant};
@@ -88,11 +84,6 @@ impl Member {
     /// Returns whether the connection has broken or is silent.
     pub(super) fn is_lost(&self) -> bool {
         matches!(self.connection.health().fate(), Fate::Broken | Fate::Silent)
-    }
-
-    /// Adds details to the error of a missed deadline: the worker's address, and where the time was spent.
-    pub(super) fn explain(&self, error: RpcError, timeline: &Timeline) -> RpcError {
-        timeline.explain(error, Some(self.connection.remote_addr()))
     }
 }
 
@@ -308,12 +299,6 @@ impl Snapshot {
 
     pub(super) fn has_probe_due(&self) -> bool {
         self.candidates.has_probe_due()
-    }
-
-    /// Returns the same worker with the connection that has replaced the one of `picked`.
-    pub(super) fn replacement_of(&self, picked: &Picked) -> Option<Picked> {
-        let member = self.members.iter().find(|member| member.worker.id() == picked.worker.id())?;
-        (!Arc::ptr_eq(&member.connection, &picked.connection)).then(|| Arc::clone(member))
     }
 
     pub(super) fn workers(&self) -> &[Worker] {

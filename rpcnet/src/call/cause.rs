@@ -49,7 +49,7 @@ impl Cause {
     }
 
     /// Records the description of a typed error that the current handler has received.
-    pub(super) fn set_received_error(describe: impl FnOnce() -> String) {
+    pub(crate) fn set_received_error(describe: impl FnOnce() -> String) {
         // The user's code must not run under the context's lock.
         let Some(description) = Context::current().map(|_| describe()) else { return };
         Context::change_current_cause(|cause| cause.received_error = Some(description.into()));

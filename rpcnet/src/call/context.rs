@@ -31,7 +31,6 @@ use crate::{
     RpcError,
     lifecycle::Lifecycle,
     proto::Pacing,
-    slots::WeakSlot,
     sys::{
         Latch,
         runtime::{Instant, SystemInstant, system_instant},
@@ -107,7 +106,7 @@ struct Inner {
     announcement: OnceLock<Box<Announcement>>,
     /// Empty while the handler waits for its first poll.
     start: OnceLock<Start>,
-    slot: OnceLock<WeakSlot>,
+    slot: OnceLock<Weak<dyn Any + Send + Sync>>,
     /// Replaces the user of the connection, if the call has a login of its own.
     own_user: OnceLock<Box<User>>,
     /// `None` until the handler, or a call that it has made, fails.
@@ -492,8 +491,8 @@ impl Context {
         }
     }
 
-    /// Returns the call's slot. Empty until it has one.
-    pub(crate) fn slot(&self) -> &OnceLock<WeakSlot> {
+    /// Returns the call's slot. Empty until it has one. Only `slots` knows its type.
+    pub(crate) fn slot(&self) -> &OnceLock<Weak<dyn Any + Send + Sync>> {
         &self.inner.slot
     }
 

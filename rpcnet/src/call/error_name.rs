@@ -12,7 +12,7 @@ use crate::input::peer_text::printable;
 
 /// Returns the text for logs that the error's type has chosen, or else the name of its type and variant. An error that
 /// is a `String` or a `HandlerError` has its own message.
-pub(super) fn describe<E: Serialize + 'static>(error: &E) -> String {
+pub(crate) fn describe<E: Serialize + 'static>(error: &E) -> String {
     let any: &dyn Any = error;
     let message = any.downcast_ref::<String>().cloned().or_else(|| any.downcast_ref().map(HandlerError::to_string));
     if let Some(text) = message.or_else(|| error_traits::log_text(error)) {

@@ -94,7 +94,7 @@ impl Reply {
     }
 
     /// Encodes an error of the handler. If it is a variant with `#[serde(skip)]`, the server's log gets it instead.
-    pub(super) fn encode_error<E: Payload + 'static>(error: &E, encoding: Encoding) -> Self {
+    pub(crate) fn encode_error<E: Payload + 'static>(error: &E, encoding: Encoding) -> Self {
         let mut scratch = Scratch::take();
         let encoded = match encoding {
             // Without rows, because interceptors see the encoded error, and can pass it on to other peers.
@@ -110,7 +110,7 @@ impl Reply {
 
     /// Logs why a result cannot be sent, with the text of the handler's error, and returns the reply in its place.
     #[cold]
-    pub(super) fn not_encoded(failure: &RpcError, handler_error: Option<String>) -> Self {
+    pub(crate) fn not_encoded(failure: &RpcError, handler_error: Option<String>) -> Self {
         let reason = chain(failure);
         report(&handler_error.map_or_else(|| reason.clone(), |error| format!("{error} ({reason})")).into());
         Self::status(Status::Internal, failure.to_string())

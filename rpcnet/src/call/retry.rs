@@ -75,7 +75,8 @@ impl Verdict {
 
 impl RpcError {
     /// Returns whether the server was lost while the handler may have run.
-    pub(crate) fn is_loss(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_loss(&self) -> bool {
         Cause::of(self) == Cause::Lost && self.executed() != Executed::No
     }
 }
@@ -87,49 +88,8 @@ pub(crate) fn resumes(error: &RpcError) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::Value;
-
     use super::*;
-    use crate::timing::shared_cases::cases;
-
-    fn error_of(case: &Value) -> RpcError {
-        let kind = match case["kind"].as_str().expect("a name") {
-            "APPLICATION" => ErrorKind::Application,
-            "CANCELLED" => ErrorKind::Cancelled,
-            "CONFIGURATION" => ErrorKind::Configuration,
-            "CONNECTION" => ErrorKind::Connection,
-            "DEADLINE_EXCEEDED" => ErrorKind::DeadlineExceeded,
-            "DRAINING" => ErrorKind::Draining,
-            "INTERNAL" => ErrorKind::Internal,
-            "IO" => ErrorKind::Io,
-            "MESSAGE_TOO_LARGE" => ErrorKind::MessageTooLarge,
-            "NO_WORKER" => ErrorKind::NoWorker,
-            "OVERLOADED" => ErrorKind::Overloaded,
-            "PERMISSION_DENIED" => ErrorKind::PermissionDenied,
-            "PROTOCOL" => ErrorKind::Protocol,
-            "RESOURCE_EXHAUSTED" => ErrorKind::ResourceExhausted,
-            "SERIALIZATION" => ErrorKind::Serialization,
-            "STREAM" => ErrorKind::Stream,
-            "TLS" => ErrorKind::Tls,
-            "TRUNCATED" => ErrorKind::Truncated,
-            "UNAUTHENTICATED" => ErrorKind::Unauthenticated,
-            "UNKNOWN_METHOD" => ErrorKind::UnknownMethod,
-            other => panic!("unknown kind {other}"),
-        };
-        let executed = match case["executed"].as_str() {
-            Some("no") => Executed::No,
-            Some("maybe") => Executed::Maybe,
-            Some("yes") => Executed::Yes,
-            other => panic!("unknown value {other:?}"),
-        };
-        let error = RpcError::new(kind, executed, "test");
-        match case["class"].as_str() {
-            Some("unavailable") => error.with_class(ErrorClass::Unavailable),
-            Some("internal") => error.with_class(ErrorClass::Internal),
-            Some(other) => panic!("unknown class {other}"),
-            None => error,
-        }
-    }
+    use crate::timing::shared_cases::{cases, error_of};
 
     #[test]
     fn table_matches_the_shared_cases() {

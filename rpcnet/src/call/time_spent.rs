@@ -13,7 +13,7 @@ use std::{
 
 use bytes::Bytes;
 
-use super::{Context, StreamingCall, Timeline, UnaryCall, cause::Cause};
+use super::{Context, Timeline, cause::Cause};
 use crate::{
     ErrorKind, RpcError,
     sys::runtime::{Instant, Sleep, sleep_until},
@@ -57,37 +57,11 @@ pub(crate) trait CallInFlight {
     fn properties(&self) -> (&'static str, &Timeline, Option<Instant>);
 }
 
-/// A streaming call in flight. Contains copies of the call's properties, because the [`StreamingCall`] itself is passed
-/// to the channel.
-pub(crate) struct StreamInFlight {
-    method: &'static str,
-    timeline: Timeline,
-    deadline: Option<Instant>,
-}
-
 /// The failure of a call whose handler was stopped at the deadline.
 struct Stopped {
     after: Duration,
     /// The report from the called server.
     details: Bytes,
-}
-
-impl CallInFlight for &UnaryCall {
-    fn properties(&self) -> (&'static str, &Timeline, Option<Instant>) {
-        (self.method(), &self.timeline, Some(self.deadline))
-    }
-}
-
-impl CallInFlight for StreamInFlight {
-    fn properties(&self) -> (&'static str, &Timeline, Option<Instant>) {
-        (self.method, &self.timeline, self.deadline)
-    }
-}
-
-impl WaitingCall<StreamInFlight> {
-    pub(crate) fn streaming(call: &StreamingCall) -> Self {
-        Self::new(StreamInFlight { method: call.method(), timeline: call.timeline.clone(), deadline: call.deadline })
-    }
 }
 
 impl<C: CallInFlight> WaitingCall<C> {

@@ -57,7 +57,7 @@ const DESCRIPTIONS: [&str; 5] = [
 ];
 
 impl Timeline {
-    pub(super) fn new(started_at: Instant) -> Self {
+    pub(crate) fn new(started_at: Instant) -> Self {
         Self { started_at, phases: OnceLock::new() }
     }
 
@@ -159,7 +159,7 @@ mod tests {
     use tokio::time::advance;
 
     use super::*;
-    use crate::{Executed, call::deadline_exceeded};
+    use crate::{Executed, outgoing::deadline_exceeded};
 
     fn ms(ms: u64) -> Duration {
         Duration::from_millis(ms)

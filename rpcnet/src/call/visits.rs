@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::sys::runtime::Instant;
+use crate::{Executed, sys::runtime::Instant};
 
 /// The current state of the connection on which a worker has received a stream.
 #[doc(hidden)]
@@ -19,8 +19,9 @@ pub enum Fate {
 }
 
 /// The recent workers of a stream, across its attempts and resumptions.
+#[doc(hidden)]
 #[derive(Default)]
-pub(crate) struct Visits {
+pub struct Visits {
     recent: Vec<Visit>,
     used_excuses: u32,
 }
@@ -30,49 +31,70 @@ pub(crate) struct Visits {
 #[derive(Clone, Copy, Debug)]
 pub struct PastVisit {
     pub worker: u64,
+    /// Identifies the worker's process, or is 0 if the source of workers does not.
+    run: u64,
     pub fate: Fate,
     pub lasted: Duration,
     pub ended_at: Instant,
-    /// How often an earlier connection to this worker has broken during the stream.
+    /// How often the stream has lost this worker before.
     pub earlier_losses: usize,
+}
+
+impl PastVisit {
+    /// Returns whether the worker was lost. `run` identifies its process, if it is connected now.
+    pub fn is_lost(&self, run: Option<u64>) -> bool {
+        is_lost(self.fate, self.run, run)
+    }
+}
+
+/// A worker that never answers its connection again was lost, unless its process is known to be the same. A host that
+/// has crashed closes no connection, and returns with another process.
+fn is_lost(fate: Fate, run_of_visit: u64, run: Option<u64>) -> bool {
+    fate == Fate::Broken || (fate == Fate::Silent && (run_of_visit == 0 || run != Some(run_of_visit)))
 }
 
 struct Visit {
     worker: u64,
+    run: u64,
     began_at: Instant,
     ended_at: Option<Instant>,
     earlier_losses: usize,
     /// Is evaluated for each further attempt, because a stream can move before the reason is known.
-    fate: Box<dyn Fn() -> Fate + Send>,
+    fate: Box<dyn FnMut() -> Fate + Send>,
 }
 
 impl Visits {
     /// Records an attempt. A worker has one visit, because one that keeps failing may only have a bad link.
-    pub(crate) fn add(&mut self, worker: u64, fate: impl Fn() -> Fate + Send + 'static) {
-        let earlier = self.recent.iter().find(|visit| visit.worker == worker);
-        let earlier_losses = earlier.map_or(0, |it| it.earlier_losses + usize::from((it.fate)() == Fate::Broken));
-        self.recent.retain(|visit| visit.worker != worker && (visit.fate)() != Fate::Drained);
-        self.recent.push(Visit {
-            worker,
-            began_at: Instant::now(),
-            ended_at: None,
-            earlier_losses,
-            fate: Box::new(fate),
-        });
+    pub fn add(&mut self, worker: u64, run: u64, fate: impl FnMut() -> Fate + Send + 'static) {
+        let earlier = self.recent.iter_mut().find(|visit| visit.worker == worker);
+        let earlier_losses =
+            earlier.map_or(0, |it| it.earlier_losses + usize::from(is_lost((it.fate)(), it.run, Some(run))));
+        self.recent.retain_mut(|visit| visit.worker != worker && (visit.fate)() != Fate::Drained);
+        let began_at = Instant::now();
+        self.recent.push(Visit { worker, run, began_at, ended_at: None, earlier_losses, fate: Box::new(fate) });
     }
 
-    /// Forgets a worker that has not run the stream.
-    pub(crate) fn remove(&mut self, worker: u64) {
+    /// Ends the visit of an attempt that has failed before its stream started.
+    pub fn on_failed_start(&mut self, worker: u64, executed: Executed) {
+        if executed == Executed::No {
+            self.remove(worker);
+        } else if let Some(visit) = self.recent.iter_mut().find(|visit| visit.worker == worker) {
+            visit.ended_at.get_or_insert_with(Instant::now);
+        }
+    }
+
+    /// Forgets a worker that the stream has not harmed.
+    pub fn remove(&mut self, worker: u64) {
         self.recent.retain(|visit| visit.worker != worker);
     }
 
     /// Forgets all workers.
-    pub(crate) fn on_outage(&mut self) {
+    pub fn clear(&mut self) {
         self.recent.clear();
     }
 
     /// Uses one of the excuses. They are limited, because streams that crash workers would excuse each other.
-    pub(crate) fn use_excuse(&mut self) -> bool {
+    pub fn use_excuse(&mut self) -> bool {
         let has_excuse = self.used_excuses < EXCUSES;
         self.used_excuses += u32::from(has_excuse);
         has_excuse
@@ -84,11 +106,11 @@ impl Visits {
     }
 
     /// Returns the visits, the oldest first. They count as ended from now on.
-    pub(crate) fn past(&mut self) -> Vec<PastVisit> {
+    pub fn past(&mut self) -> Vec<PastVisit> {
         let end = |visit: &mut Visit| {
             let ended_at = *visit.ended_at.get_or_insert_with(Instant::now);
-            let Visit { worker, earlier_losses, .. } = *visit;
-            PastVisit { worker, fate: (visit.fate)(), lasted: ended_at - visit.began_at, ended_at, earlier_losses }
+            let Visit { worker, run, earlier_losses, .. } = *visit;
+            PastVisit { worker, run, fate: (visit.fate)(), lasted: ended_at - visit.began_at, ended_at, earlier_losses }
         };
         if let Some(distant) = self.recent.iter_mut().map(end).rposition(|visit| visit.lasted >= FAR_APART) {
             self.forget_before(distant);

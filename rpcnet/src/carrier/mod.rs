@@ -141,15 +141,6 @@ impl Connection {
         by_carrier!(self, connection => connection.send_buffer_bytes())
     }
 
-    /// Returns whether this machine no longer has the address without which the connection cannot continue.
-    pub(crate) fn has_lost_its_address(&self) -> bool {
-        #[cfg(tcp)]
-        if let Self::QMux(connection) = self {
-            return connection.source.is_some_and(crate::sys::sockets::is_gone);
-        }
-        false
-    }
-
     /// Lets the windows of bidirectional streams grow, because the peer obeys credit.
     pub(crate) fn widen_streams(&self) {
         by_carrier!(self, connection => connection.widen_streams());

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
+
 use super::{Availability, Behalf, Channel, Halves, Pending, Properties, RawChannel};
 use crate::{
-    RpcError,
-    call::{AnyRequest, Response, StreamingCall, UnaryCall, Verdict, debug_fields},
+    call::{Response, debug_fields},
+    outgoing::{AnyRequest, StreamingCall, UnaryCall},
     proto::Outlook,
 };
 
@@ -75,8 +77,8 @@ impl RawChannel for AnyChannel {
         self.0.streaming(call, first)
     }
 
-    fn may_repeat(&self, call: &mut StreamingCall, error: &RpcError, verdict: Verdict) -> bool {
-        self.0.may_repeat(call, error, verdict)
+    fn next_change(&self, method_id: u64) -> BoxFuture<'_, ()> {
+        self.0.next_change(method_id)
     }
 
     fn availability(&self, call: &StreamingCall) -> Availability {

@@ -11,13 +11,12 @@ use super::{
 use crate::{
     CallError, CallResult, CapturedMetadata, ErrorKind, Metadata, Method, MethodResult, Requests, ResponseStream,
     RpcError,
-    call::{
-        Callee, Encode, MessageQueue,
-        signature::{ArgumentsOf, OutputOf, RequestOf, RequestTypes, Signature, WireOutcome},
-    },
+    call::MessageQueue,
     codec::{self, Arguments, Cursor, ReceivedLists, ResponseLimits, SentArguments, StandsFor, ValueMemory},
+    outgoing::{Callee, Encode},
     proto::Encoding,
     reflection::internal::CalledSchema,
+    signature::{ArgumentsOf, OutputOf, RequestOf, RequestTypes, Signature, WireOutcome},
 };
 
 /// A channel with the settings that a generated client applies to its calls.

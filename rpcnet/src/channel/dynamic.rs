@@ -12,8 +12,8 @@ use super::{
 };
 use crate::{
     CallError, CapturedMetadata, Metadata, Requests, RpcError,
-    call::{Callee, Raw, StreamingCall, UnaryCall},
     codec::ResponseLimits,
+    outgoing::{Callee, Raw, StreamingCall, UnaryCall},
     proto::Encoding,
 };
 

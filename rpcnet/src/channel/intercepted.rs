@@ -12,13 +12,15 @@ use std::{
 };
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 
 use super::{Availability, Behalf, Channel, Halves, Pending, Properties, RawChannel, RawResponseStream};
 use crate::{
     Executed, RpcError,
-    call::{AnyRequest, Phase, Response, StreamingCall, UnaryCall, Verdict, debug_fields, expired_in_interceptor},
+    call::{Phase, Response, debug_fields},
     error::executed_by,
     interceptors::{Call, Interception, Interceptor, Next, Success},
+    outgoing::{AnyRequest, StreamingCall, UnaryCall, expired_in_interceptor},
     proto::Outlook,
     sys::runtime::{ensure_runtime, sleep_until, timeout_at},
 };
@@ -88,12 +90,12 @@ impl<C: Channel, I: Interceptor> RawChannel for InterceptedChannel<C, I> {
     }
 
     fn streaming<'a>(&'a self, call: &'a mut StreamingCall, first: Option<&'a [u8]>) -> Pending<'a, Halves> {
-        // This is a single attempt. The interceptors of the properties run around the whole call.
+        // The interceptors of the properties run around the whole call, which outlasts its start.
         self.channel.streaming(call, first)
     }
 
-    fn may_repeat(&self, call: &mut StreamingCall, error: &RpcError, verdict: Verdict) -> bool {
-        self.channel.may_repeat(call, error, verdict)
+    fn next_change(&self, method_id: u64) -> BoxFuture<'_, ()> {
+        self.channel.next_change(method_id)
     }
 
     fn availability(&self, call: &StreamingCall) -> Availability {

@@ -6,12 +6,12 @@
 
 mod any;
 pub(crate) mod as_declared;
-mod attempts;
 #[cfg_attr(browser, path = "without_blocking.rs")]
 pub(crate) mod blocking;
 mod caller;
 mod dynamic;
 mod intercepted;
+mod intercepted_attempts;
 #[cfg(feature = "json")]
 mod json;
 #[cfg(feature = "json")]
@@ -33,10 +33,10 @@ pub(crate) mod streaming;
 use std::sync::Arc;
 
 pub use any::AnyChannel;
-pub use attempts::InterceptedAttempts;
 pub use caller::Caller;
 pub use dynamic::{AdvanceRequest, CallOptions, DynamicClient, EncodedStream};
 pub use intercepted::InterceptedChannel;
+pub use intercepted_attempts::InterceptedAttempts;
 #[cfg(feature = "json")]
 pub use json::{JsonClient, JsonStream};
 #[cfg(feature = "json")]
@@ -46,7 +46,7 @@ pub(crate) use outbox::RequestCredit;
 pub(crate) use pump::encoded;
 use pump::{AnyRequests, RequestError, pump};
 pub use raw::{Availability, Behalf, Halves, Pending, Properties, RawChannel};
-pub use receiver::{ResponseReceiver, StreamObserver};
+pub use receiver::{ResponseReceiver, StreamKey, StreamObserver};
 pub(crate) use receiver::{ResponseSource, StreamConnection, StreamHealth};
 pub use remote::{Calls, Remote};
 pub use remote_caller::RemoteCaller;

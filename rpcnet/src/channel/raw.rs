@@ -7,10 +7,11 @@ use futures::future::BoxFuture;
 use super::{RemoteCaller, RequestSink, ResponseReceiver};
 use crate::{
     ClientConfig, RpcError,
-    call::{AnyRequest, HttpRequest, Response, StreamingCall, UnaryCall, Verdict, debug_fields},
+    call::{HttpRequest, Response, debug_fields},
     codec::ResponseLimits,
     config::DEFAULT_TIMEOUT,
     interceptors::InterceptorChain,
+    outgoing::{AnyRequest, StreamingCall, UnaryCall},
     proto::Outlook,
 };
 
@@ -29,14 +30,14 @@ pub trait RawChannel: Send + Sync + 'static {
     /// Sends one request and waits for the response.
     fn unary<'a>(&'a self, call: &'a UnaryCall, request: AnyRequest<'a>) -> Pending<'a, Response>;
 
-    /// Starts one attempt of a streaming call. `first` is its first message, if it has one.
+    /// Starts a streaming call, with as many attempts as that needs. `first` is its first message, if it has one.
     fn streaming<'a>(&'a self, call: &'a mut StreamingCall, first: Option<&'a [u8]>) -> Pending<'a, Halves>;
 
-    /// Returns whether the channel can follow `verdict` for a streaming call that has failed with `error` before its
-    /// response started.
-    fn may_repeat(&self, call: &mut StreamingCall, error: &RpcError, verdict: Verdict) -> bool {
-        let _ = (call, error, verdict);
-        false
+    /// Completes when the availability of a method may differ from that at the time of this call. A channel without
+    /// connections announces nothing, because its calls never move.
+    fn next_change(&self, method_id: u64) -> BoxFuture<'_, ()> {
+        let _ = method_id;
+        Box::pin(std::future::pending())
     }
 
     /// Returns when a server would accept the call.

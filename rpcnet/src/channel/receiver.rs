@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 use super::LocalStream;
 use crate::{
     ErrorKind, Executed, RpcError,
-    call::{Response, StreamingCall, Timeline, debug_fields},
+    call::{Response, Timeline, debug_fields},
     carrier::{
         ReceiveStream,
         credit::Receiver,
@@ -20,6 +20,7 @@ use crate::{
     },
     codec::{Body, BodyBuilder},
     interceptors::RunningAttempt,
+    outgoing::StreamingCall,
     proto::{Fields, FrameKind, FrameReader, HEADER_BYTES, Piece, ProtocolError, ResponseHead, Status, read_started},
 };
 
@@ -86,6 +87,19 @@ pub trait StreamObserver: Send + Sync {
 
     /// Returns the name of the server, which is used in error messages.
     fn peer(&self) -> &Arc<str>;
+
+    /// Returns the key of the stream, if it was sent to the owner of one.
+    fn key(&self) -> Option<Arc<dyn StreamKey>>;
+}
+
+/// Tells a stream that its server no longer owns its key.
+#[doc(hidden)]
+pub trait StreamKey: Send + Sync {
+    /// Waits until the key has another owner, to which a resumable stream moves.
+    fn until_moved(&self) -> BoxFuture<'_, ()>;
+
+    /// Waits until a stream that cannot move must end, and returns its error.
+    fn until_stranded(self: Arc<Self>) -> BoxFuture<'static, RpcError>;
 }
 
 /// The server that a streaming call was sent to. Adds details to the errors of the call.
@@ -113,6 +127,8 @@ pub struct ResponseReceiver {
     observer: Option<Box<dyn StreamObserver>>,
     /// The interceptors that run around this attempt of the call.
     attempt: Option<Box<RunningAttempt>>,
+    /// The first event, if it was read before the caller has got the stream.
+    pub(super) first: Option<ResponseEvent>,
     reader: FrameReader,
     /// The part of the current message that has already arrived.
     partial: BodyBuilder,
@@ -135,6 +151,7 @@ impl ResponseReceiver {
             source,
             observer: None,
             attempt: None,
+            first: None,
             reader: FrameReader::default(),
             partial: BodyBuilder::default(),
             has_started: false,
@@ -151,11 +168,16 @@ impl ResponseReceiver {
         self
     }
 
-    /// Adds an observer of the call.
+    /// Sets the observer of the call.
     #[must_use]
-    pub fn with_observer(mut self, observer: Box<dyn StreamObserver>) -> Self {
-        self.observer = Some(observer);
+    pub(crate) fn with_observer(mut self, observer: Option<Box<dyn StreamObserver>>) -> Self {
+        self.observer = observer;
         self
+    }
+
+    /// Returns the key of the stream, if it was sent to the owner of one.
+    pub(super) fn key(&self) -> Option<Arc<dyn StreamKey>> {
+        self.observer.as_ref()?.key()
     }
 
     /// Returns the server that the call was sent to.

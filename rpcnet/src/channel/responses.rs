@@ -5,11 +5,12 @@ use std::{
     fmt,
     future::{Future, poll_fn},
     pin::Pin,
+    sync::OnceLock,
     task::{self, Poll, Waker, ready},
 };
 
 use bytes::Bytes;
-use futures::Stream;
+use futures::{Stream, future::BoxFuture};
 use parking_lot::Mutex;
 
 use super::{
@@ -20,10 +21,11 @@ use super::{
 };
 use crate::{
     CallError, CapturedMetadata, ErrorKind, Executed, MethodResult, RpcError,
-    call::{CountedMessages, Response, StreamingCall, deadline_exceeded, debug_fields},
+    call::{CountedMessages, Response, debug_fields},
     codec::{Body, Cursor, ReceivedLists, ResponseLimits, copy_if_small},
     error::executed_by,
     interceptors::{Interception, Success},
+    outgoing::{StreamingCall, deadline_exceeded},
     proto::Status,
     sys::runtime::{Instant, JoinHandle, Sleep, sleep_until},
 };
@@ -62,6 +64,8 @@ pub(super) struct Active {
     /// How many times the receiver has yielded to other tasks since the deadline although more events had arrived.
     late_turns: u32,
     metadata: Option<CapturedMetadata>,
+    /// Completes when the stream must end because of its key. The mutex is never locked, and makes the stream `Sync`.
+    pub(super) stranded: Option<Mutex<BoxFuture<'static, RpcError>>>,
 }
 
 /// The sending end of a call. It stays open until the call ends, because the server treats closing it as a
@@ -102,27 +106,33 @@ impl RawResponseStream {
         request_error: RequestError,
         call: &StreamingCall,
     ) -> Result<Self, RpcError> {
-        let event =
-            poll_fn(|cx| receiver.poll_event(cx).map_err(|error| request_error.get().cloned().unwrap_or(error)));
-        let event = within(call.start_deadline, event).await;
+        let (event, requests) = match receiver.first.take() {
+            Some(event) => (event, requests),
+            None => first_event(&mut receiver, (requests, RequestState::finish), &request_error, call).await?,
+        };
         let server = receiver.server(call);
-        let first = match event.map_err(|error| receiver.give_up(call, error))? {
+        let first = match event {
             ResponseEvent::Started(fields) => {
                 CapturedMetadata::store(&call.response_metadata, Some(&fields.metadata));
                 call.owner.on_started(&fields.metadata);
                 None
             }
-            ResponseEvent::End(response) if response.status != Status::Ok => {
-                CapturedMetadata::store(&call.response_metadata, response.metadata.as_deref());
-                requests.finish();
-                return Err(server.explain(response_error(response, &request_error)));
-            }
             event => Some(event),
         };
         let deadline = call.deadline;
         let metadata = call.response_metadata.clone();
-        let active =
-            Active { receiver, first, requests, request_error, deadline, timer: None, late_turns: 0, metadata };
+        let mut active = Active {
+            receiver,
+            first,
+            requests,
+            request_error,
+            deadline,
+            timer: None,
+            late_turns: 0,
+            metadata,
+            stranded: None,
+        };
+        active.end_if_key_moves();
         let messages = call.messages.clone();
         Ok(Self { method, server: Some(server), messages, active: Some(active), interception: None })
     }
@@ -234,15 +244,39 @@ impl RawResponseStream {
                     Poll::Ready(Err(error)) => return self.fail(error),
                     Poll::Ready(Ok(_)) | Poll::Pending => return self.fail(deadline_exceeded(Executed::Yes)),
                 },
-                Poll::Pending => return Poll::Pending,
+                Poll::Pending => {
+                    let Some(stranded) = &mut active.stranded else { return Poll::Pending };
+                    let error = ready!(stranded.get_mut().as_mut().poll(cx));
+                    return self.fail(error);
+                }
             }
         }
     }
 }
 
+/// Waits for the first event of a response, and returns it with `requests`. If the call fails instead, `finish` ends
+/// them without a cancellation.
+pub(super) async fn first_event<R>(
+    receiver: &mut ResponseReceiver,
+    (requests, finish): (R, fn(R)),
+    request_error: &OnceLock<RpcError>,
+    call: &StreamingCall,
+) -> Result<(ResponseEvent, R), RpcError> {
+    let event = poll_fn(|cx| receiver.poll_event(cx).map_err(|error| request_error.get().cloned().unwrap_or(error)));
+    let event = within(call.start_deadline, event).await;
+    match event.map_err(|error| receiver.give_up(call, error))? {
+        ResponseEvent::End(response) if response.status != Status::Ok => {
+            CapturedMetadata::store(&call.response_metadata, response.metadata.as_deref());
+            finish(requests);
+            Err(receiver.server(call).explain(response_error(response, request_error)))
+        }
+        event => Ok((event, requests)),
+    }
+}
+
 /// Returns the error of a call that has ended with an error response. If the caller's stream of requests has failed,
 /// its error is the cause.
-fn response_error(response: Response, request_error: &RequestError) -> RpcError {
+fn response_error(response: Response, request_error: &OnceLock<RpcError>) -> RpcError {
     match request_error.get() {
         Some(cause) => cause.clone().with_executed(executed_by(response.status)),
         None => RpcError::from_status(response.status, response.message.into_bytes()),
@@ -258,6 +292,11 @@ impl Stream for RawResponseStream {
 }
 
 impl Active {
+    /// Lets the stream end if it has a key, and that gets another owner.
+    pub(super) fn end_if_key_moves(&mut self) {
+        self.stranded = self.receiver.key().map(|key| Mutex::new(key.until_stranded()));
+    }
+
     /// Returns whether the deadline has passed. If not, the task is woken at the deadline.
     fn poll_deadline(&mut self, cx: &mut task::Context<'_>) -> bool {
         let Some(deadline) = self.deadline else {

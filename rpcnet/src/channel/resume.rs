@@ -10,17 +10,18 @@ use std::{
     time::Duration,
 };
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, OptionFuture};
 
 use super::{
     AnyChannel, Availability, RawChannel, RawResponseStream,
     responses::{Active, PolledItem},
-    streaming::{AVAILABILITY_CHECK_INTERVAL, prepared_server_streaming},
+    streaming::prepared_server_streaming,
 };
 use crate::{
     ErrorKind, Executed, RpcError,
-    call::{StreamingCall, deadline_exceeded, retry::resumes, visits::StreamProgress},
+    call::{retry::resumes, visits::StreamProgress},
     codec::Arguments,
+    outgoing::{StreamingCall, deadline_exceeded},
     proto::Encoding,
     sys::{
         random::random,
@@ -162,7 +163,7 @@ pub(super) struct Resumer {
 enum Step {
     /// The stream has not had to wait for an item yet.
     Reading,
-    /// The future completes when the server is leaving or overdue, and another one is available.
+    /// The future completes when the server is leaving, is overdue or has lost the key, and another one is available.
     Watching(BoxFuture<'static, ()>),
     /// The next call is starting. If the previous one is alive, it is paused, and continues if the start fails.
     Starting(BoxFuture<'static, Result<RawResponseStream, RpcError>>, Option<Box<Active>>),
@@ -236,7 +237,11 @@ impl Resumer {
     }
 
     /// Watches the server of `stream`, beginning after `pause`.
-    fn watch(&mut self, stream: &RawResponseStream, pause: Duration) {
+    fn watch(&mut self, stream: &mut RawResponseStream, pause: Duration) {
+        let key = stream.active.as_mut().and_then(|active| {
+            active.stranded = None;
+            active.receiver.key()
+        });
         let health = stream.active.as_ref().and_then(|active| active.receiver.health());
         let channel = self.channel.clone();
         let call = self.call.clone();
@@ -249,11 +254,13 @@ impl Resumer {
                 tokio::select! {
                     () = health.until_closed() => {}
                     () = health.until_overdue() => {}
+                    Some(()) = OptionFuture::from(key.as_ref().map(|key| key.until_moved())) => {}
                 }
+                let changed = channel.next_change(call.method_id);
                 if channel.availability(&call) == Availability::Now {
                     return;
                 }
-                sleep(AVAILABILITY_CHECK_INTERVAL).await;
+                changed.await;
             }
         }));
     }
@@ -306,7 +313,10 @@ impl Resumer {
                     ready!(leaving.as_mut().poll(cx));
                     match next_request(position) {
                         Some(request) => self.start(stream, request, Duration::ZERO),
-                        None => self.step = Step::Watching(Box::pin(pending())),
+                        None => {
+                            self.step = Step::Watching(Box::pin(pending()));
+                            stream.active.iter_mut().for_each(Active::end_if_key_moves);
+                        }
                     }
                 }
                 (Poll::Pending, _) => {

@@ -11,8 +11,9 @@ use super::{
 };
 use crate::{
     CapturedMetadata, Context, Metadata, Method, RpcError,
-    call::{AnyRequest, Callee, MessageQueue, StreamingCall, UnaryCall, time_spent::WaitingCall},
+    call::{MessageQueue, time_spent::WaitingCall},
     codec::Body,
+    outgoing::{AnyRequest, Callee, StreamingCall, UnaryCall},
     proto::Encoding,
     slots::current_ticket,
 };

@@ -2,26 +2,26 @@
 
 use std::{
     borrow::Cow,
-    future::{pending, poll_fn},
+    future::poll_fn,
     pin::pin,
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
 use bytes::Bytes;
 
 use super::{
-    AnyRequests, Availability, Pending, RawChannel, RawResponseStream, RequestError, RequestSink, ResponseReceiver,
-    StreamHealth,
+    AnyRequests, Halves, Pending, RawChannel, RawResponseStream, RequestError, RequestSink, ResponseReceiver,
     intercepted::{intercept_response, intercept_responses},
     pump,
-    responses::{PumpTask, RequestState, collect_response},
+    responses::{PumpTask, RequestState, collect_response, first_event},
     sink::ReadProgress,
 };
 use crate::{
     Executed, RpcError,
-    call::{Phase, StreamingCall, Verdict, deadline_exceeded, race},
+    call::Phase,
     codec::SentLists,
+    outgoing::{StreamingCall, deadline_exceeded},
     sys::runtime::{Instant, sleep, sleep_until, spawn, timeout_at},
 };
 
@@ -55,104 +55,28 @@ pub(super) fn prepared_server_streaming<'a>(
     Box::pin(intercept_responses(channel, call, move |mut call| async move {
         prepare(&mut call)?;
         call.keeps_request = true;
-        start_with_retries(channel, &method, call, &request).await.map_err(|error| error.in_call(method))
+        let started = async {
+            let halves = channel.streaming(&mut call, Some(&request)).await?;
+            let (sink, receiver) = await_start(&call, halves).await?;
+            let requests = RequestState::Sent(sink);
+            RawResponseStream::open(method.clone(), receiver, requests, RequestError::default(), &call).await
+        };
+        started.await.map_err(|error| error.in_call(method))
     }))
 }
 
-#[expect(clippy::ptr_arg, reason = "the name is cloned, which does not allocate if it is borrowed")]
-async fn start_with_retries(
-    channel: &dyn RawChannel,
-    method: &Cow<'static, str>,
-    mut call: StreamingCall,
-    request: &[u8],
-) -> Result<RawResponseStream, RpcError> {
-    loop {
-        // The channel has already retried the call if possible, so this error is final.
-        let streams = channel.streaming(&mut call, Some(request)).await;
-        let streams = streams.map_err(|error| call.attempts.final_error(error))?;
-        let health = call.is_repeatable().then(|| streams.1.health()).flatten();
-        let started = {
-            let mut first = pin!(start_server_streaming(method.clone(), &call, streams));
-            let second = tokio::select! {
-                biased;
-                started = &mut first => Err(started),
-                second = second_attempt_due(channel, &call, health) => Ok(second),
-            };
-            match second {
-                Ok(second) => return first_response(first, start_boxed(channel, method, *second, request)).await,
-                Err(started) => started,
-            }
-        };
-        let error = match started {
-            Ok(responses) => return Ok(responses),
-            Err(error) => error,
-        };
-        call.record_error(&error);
-        if call.renew_login(&error) {
-            continue;
-        }
-        let verdict = Verdict::of(&error, call.is_repeatable());
-        if verdict == Verdict::Fail || !channel.may_repeat(&mut call, &error, verdict) {
-            return Err(call.attempts.final_error(error));
-        }
+/// Sends the only request of a call, and waits until the response starts or fails. Does nothing if it has started.
+pub(crate) async fn await_start(call: &StreamingCall, (mut sink, mut receiver): Halves) -> Result<Halves, RpcError> {
+    if receiver.first.is_some() {
+        return Ok((sink, receiver));
     }
-}
-
-#[expect(clippy::ptr_arg, reason = "the name is cloned, which does not allocate if it is borrowed")]
-fn start_boxed<'a>(
-    channel: &'a dyn RawChannel,
-    method: &'a Cow<'static, str>,
-    call: StreamingCall,
-    request: &'a [u8],
-) -> Pending<'a, RawResponseStream> {
-    Box::pin(start_with_retries(channel, method, call, request))
-}
-
-/// Waits until the server of an attempt is overdue while another one is available, and returns the call for that one.
-async fn second_attempt_due(
-    channel: &dyn RawChannel,
-    call: &StreamingCall,
-    health: Option<Arc<dyn StreamHealth>>,
-) -> Box<StreamingCall> {
-    let Some(health) = health else { return pending().await };
-    loop {
-        health.until_overdue().await;
-        let Some(second) = call.beside().map(Box::new) else { return pending().await };
-        if channel.availability(&second) == Availability::Now {
-            return second;
-        }
-        sleep(AVAILABILITY_CHECK_INTERVAL).await;
-    }
-}
-
-/// Returns the first response to two attempts of an idempotent call. If one of them fails in a way that another attempt
-/// could mend, waits for the other one.
-pub(crate) async fn first_response<T>(
-    first: impl Future<Output = Result<T, RpcError>>,
-    second: impl Future<Output = Result<T, RpcError>>,
-) -> Result<T, RpcError> {
-    let is_final = |result: &Result<T, RpcError>| match result {
-        Ok(_) => true,
-        Err(error) if error.is_abandoned() => true,
-        Err(error) => error.executed() == Executed::Yes && Verdict::of(error, true) == Verdict::Fail,
-    };
-    let result = race(first, second, |result| Some(result).filter(is_final)).await;
-    result.map_err(|error| error.at_least(Executed::Maybe))
-}
-
-/// How often a call whose server is leaving or overdue checks for another one. It continues meanwhile.
-pub(super) const AVAILABILITY_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-
-async fn start_server_streaming(
-    method: Cow<'static, str>,
-    call: &StreamingCall,
-    (mut sink, receiver): (RequestSink, ResponseReceiver),
-) -> Result<RawResponseStream, RpcError> {
     sink.end();
     // The result of the flush is ignored: if the server stops reading, it has sent a response with the reason.
     let flushed = within(call.start_deadline, async { Ok(poll_fn(|cx| sink.poll_flush(cx)).await) }).await;
     let _ = flushed.map_err(|error| receiver.give_up(call, error))?;
-    RawResponseStream::open(method, receiver, RequestState::Sent(sink), RequestError::default(), call).await
+    let (first, sink) = first_event(&mut receiver, (sink, RequestSink::finish), &OnceLock::new(), call).await?;
+    receiver.first = Some(first);
+    Ok((sink, receiver))
 }
 
 /// Makes a call with a stream of requests and one response. The returned future sends the requests.

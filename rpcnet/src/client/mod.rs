@@ -9,8 +9,7 @@ mod duplex;
 mod offer;
 mod raw_streaming;
 mod reconnect;
-mod repetitions;
-mod unary;
+mod route;
 
 use std::{
     fmt,
@@ -26,8 +25,9 @@ use futures::future::join_all;
 
 use crate::{
     Carrier, ClientConfig, Context, ErrorKind, Executed, RpcError, Target,
-    call::{CallsBack, Raw, UnaryCall},
+    call::CallsBack,
     channel::{Properties, RawChannel},
+    outgoing::{Raw, UnaryCall},
     session::calling::{Connection, LateListener, LoadReports, tasks_dropped},
     sys::runtime::{AbortHandle, Instant, spawn, timeout},
 };

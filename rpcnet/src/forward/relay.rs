@@ -11,16 +11,13 @@ use super::{ForwardedReply, failure, resumable::KeptStream};
 use crate::{
     CallError, CallResult, CapturedMetadata, Channel, Context, EncodedCall, ErrorKind, Executed, Metadata,
     MethodResult, Reply, Requests, RpcError, Streaming, StreamingCallResult,
-    call::{
-        CallStreams, MessageQueue,
-        owner::OWNER,
-        signature::{ArgumentsOf, EncodeItem, OutputOf, RequestTypes, Signature, WireOutcome},
-    },
+    call::{CallStreams, MessageQueue, owner::OWNER},
     channel::Caller,
     codec::{self, Payload, ResponseLimits},
     fallible_requests,
     proto::{Encoding, SUPERSEDED, Status},
     service::SendItems,
+    signature::{ArgumentsOf, EncodeItem, OutputOf, RequestTypes, Signature, WireOutcome},
 };
 
 /// A call that has arrived, and the channel that it goes to.

@@ -7,9 +7,10 @@ use std::{
 
 use crate::{
     Channel, RpcError,
-    call::{Raw, UnaryCall, debug_fields, method_id},
+    call::{debug_fields, method_id},
     lifecycle,
     login::PERMIT_REFLECTION,
+    outgoing::{Raw, UnaryCall},
     reflection::ServiceDescription,
     server::ServerShared,
     sys::random::random,

@@ -13,7 +13,8 @@ use bytes::Bytes;
 use super::{Call, Interception, Interceptor, Success};
 use crate::{
     ErrorKind, Executed, Metadata, RpcError,
-    call::{Response, debug_fields, expired_in_interceptor},
+    call::{Response, debug_fields},
+    outgoing::expired_in_interceptor,
     proto::Encoding,
     sys::runtime::{Instant, timeout_at},
 };

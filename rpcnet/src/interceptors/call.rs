@@ -4,7 +4,8 @@ use std::{any::Any, net::SocketAddr, sync::Arc, time::Duration};
 
 use crate::{
     Context, Metadata, Method,
-    call::{AttemptCount, Extensions, MessageCounts, StreamingCall, UnaryCall},
+    call::{Extensions, MessageCounts},
+    outgoing::{AttemptCount, StreamingCall, UnaryCall},
     proto::Encoding,
     sys::runtime::{Instant, SystemInstant, system_instant},
 };

@@ -12,7 +12,8 @@ use parking_lot::Mutex;
 use super::{Call, Next, Success};
 use crate::{
     Executed, Metadata, RpcError,
-    call::{debug_fields, expired_in_interceptor},
+    call::debug_fields,
+    outgoing::expired_in_interceptor,
     sys::runtime::{Instant, Sleep, ensure_runtime, sleep_until},
 };
 

@@ -31,8 +31,9 @@ use super::{
 };
 use crate::{
     RpcError,
-    call::{MethodMap, UnaryCall, method_id},
+    call::{MethodMap, method_id},
     codec,
+    outgoing::UnaryCall,
     proto::SchemaVersion,
 };
 

@@ -11,8 +11,8 @@ use rpcnet_schema::{
 
 use crate::{
     Method, MethodKind, MethodResult, Streaming,
-    call::signature::{ErrorOf, OutputOf, Signature, WireOutcome},
     codec::{self, Payload},
+    signature::{ErrorOf, OutputOf, Signature, WireOutcome},
 };
 
 /// Collects the methods of a service and the types that they use.
@@ -132,7 +132,7 @@ fn rewrite(given: &Given, decode_and_write: fn(&[u8]) -> Option<Written>) -> Opt
     panic::catch_unwind(|| decode_and_write(&message)).ok()?
 }
 
-/// The [`Types`](crate::call::signature::Types) of a method.
+/// The [`Types`](crate::signature::Types) of a method.
 pub trait DescribeTypes {
     /// The types of the arguments and of the streamed requests as a [`TypeList`], followed by `Rest`.
     type List<Rest>;

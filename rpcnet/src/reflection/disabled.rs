@@ -6,7 +6,7 @@ use std::{fmt, net::SocketAddr, sync::Arc};
 use bytes::Bytes;
 
 use crate::{
-    call::UnaryCall,
+    outgoing::UnaryCall,
     proto::{Encoding, SchemaVersion},
     sys::runtime::Instant,
 };

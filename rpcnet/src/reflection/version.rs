@@ -19,7 +19,7 @@ pub trait Described {
     fn schema() -> &'static Schema;
 }
 
-impl<M: crate::call::signature::MethodOf> Described for M {
+impl<M: crate::signature::MethodOf> Described for M {
     fn schema() -> &'static Schema {
         M::Service::schema()
     }

@@ -16,10 +16,10 @@ use crate::{
     call::{
         BATCH_BYTES, BUDGET_STEP_BYTES, CallStreams, CountedMessages, MessageQueue, Reply,
         pace::{Pace, Turn},
-        signature::EncodeItem,
     },
     codec::{SentLists, lend},
     proto::{Encoding, Status, begin_message, end_message, put_message, started},
+    signature::EncodeItem,
     sys::{release_woken_task, yield_task},
 };
 

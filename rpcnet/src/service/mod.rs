@@ -12,15 +12,12 @@ use futures::Stream;
 pub use crate::call::Reply;
 use crate::{
     ErrorKind, Method, MethodResult, RpcError, ServiceDescriptor, Streaming,
-    call::{
-        CallStreams, MessageCounts, ReservedMemory, decode_counted,
-        returned::Declared,
-        signature::{ArgumentsOf, DeclaredOf, ErrorOf, RequestOf, RequestTypes, ReturnedOf, Signature, WireOutcome},
-    },
+    call::{CallStreams, MessageCounts, ReservedMemory, decode_counted, returned::Declared},
     codec::{self, Arguments, Body, ValueMemory},
     interceptors::Interceptor,
     proto::{Encoding, Outlook, Status},
     reflection::internal::Schema,
+    signature::{ArgumentsOf, DeclaredOf, ErrorOf, RequestOf, RequestTypes, ReturnedOf, Signature, WireOutcome},
 };
 pub use intercepted::InterceptedService;
 pub(crate) use intercepted::intercept;

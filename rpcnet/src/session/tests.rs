@@ -22,11 +22,12 @@ use super::{
 };
 use crate::{
     ClientConfig, ErrorKind, Executed, RawResponseStream, RpcError, ServerConfig, Streaming,
-    call::{AnyRequest, Raw, Response, StreamingCall, UnaryCall, method_id},
+    call::{Response, method_id},
     carrier::{self, Connected, FrameReceiver, memory},
     channel::{Availability, Halves, Pending, Properties, RawChannel, encoded, streaming::bidirectional},
     dispatch::{Host, Router},
     limits::Resource,
+    outgoing::{AnyRequest, Raw, StreamingCall, UnaryCall},
     proto::{FrameKind, Hello, LANE_MESSAGE_BYTES_MAX, Outlook, RequestHead, ResponseHead, Status, StreamKind},
     reflection::internal::Registry,
 };
@@ -127,7 +128,7 @@ impl RawChannel for Caller {
 
     fn unary<'a>(&'a self, call: &'a UnaryCall, request: AnyRequest<'a>) -> Pending<'a, Response> {
         Box::pin(async move {
-            let permit = self.0.acquire(&call).await?;
+            let permit = self.0.acquire(call).await?;
             self.0.send(permit, call, request, Instant::now(), None).await?.await
         })
     }

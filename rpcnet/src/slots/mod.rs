@@ -18,4 +18,4 @@ pub(crate) use claim::{Claim, priority_of, priority_of_stream};
 pub(crate) use handover::StreamCall;
 pub(crate) use ledger::{CHECK_INTERVAL, Holder};
 pub use pool::Slot;
-pub(crate) use pool::{Pool, SlotUse, WeakSlot, current_ticket};
+pub(crate) use pool::{Pool, SlotUse, current_ticket};

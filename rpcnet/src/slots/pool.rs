@@ -175,7 +175,7 @@ pub struct Slot(Arc<Turn>);
 
 /// A reference to a slot that does not keep it in use.
 #[derive(Clone)]
-pub(crate) struct WeakSlot(Weak<Turn>);
+pub(super) struct WeakSlot(Weak<Turn>);
 
 /// A slot whose call has an input in a running batch.
 pub(crate) struct BatchedSlot {
@@ -213,7 +213,7 @@ impl Slot {
         if cfg!(browser) {
             return None;
         }
-        Context::current()?.slot().get()?.0.upgrade().map(Self)
+        Context::current()?.slot().get()?.upgrade()?.downcast().ok().map(Self)
     }
 
     pub(super) fn new(occupied: Arc<Occupied>, guard: Option<OwnedMutexGuard<()>>) -> Self {
@@ -231,9 +231,10 @@ impl Slot {
 
     /// Gives the slot to the handler of a call.
     fn start_work(&self, context: &Context) {
-        let slot = context.slot().get_or_init(|| WeakSlot(Arc::downgrade(&self.0)));
+        let turn = Arc::downgrade(&self.0);
+        context.slot().get_or_init(|| turn.clone() as _);
         let Occupied { pool, stream, .. } = &*self.0.occupied;
-        pool.work.insert(self.work_id(), context.clone(), slot.clone(), *stream);
+        pool.work.insert(self.work_id(), context.clone(), WeakSlot(turn), *stream);
     }
 
     /// Stops counting the slot for its connection, whose call is over.

@@ -8,7 +8,7 @@ use std::{
 
 use parking_lot::Mutex;
 
-use super::WeakSlot;
+use super::pool::WeakSlot;
 use crate::{Context, proto::SlotLookup, sys::runtime::Instant, timing::log_limit::LogLimit};
 
 static LOG: LogLimit = LogLimit::new();

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::{ErrorClass, ErrorKind, Executed, RpcError};
+
 /// Returns a section of the file.
 pub(crate) fn section(name: &str) -> Value {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../testing/conformance/lifecycle.json");
@@ -21,4 +23,44 @@ pub(crate) fn cases(name: &str) -> Vec<Value> {
 
 pub(crate) fn milliseconds(value: &Value) -> Duration {
     Duration::from_millis(value.as_u64().expect("a number of milliseconds"))
+}
+
+/// Returns the error that the fields `kind`, `executed` and `class` of a case describe.
+pub(crate) fn error_of(case: &Value) -> RpcError {
+    let kind = match case["kind"].as_str().expect("a name") {
+        "APPLICATION" => ErrorKind::Application,
+        "CANCELLED" => ErrorKind::Cancelled,
+        "CONFIGURATION" => ErrorKind::Configuration,
+        "CONNECTION" => ErrorKind::Connection,
+        "DEADLINE_EXCEEDED" => ErrorKind::DeadlineExceeded,
+        "DRAINING" => ErrorKind::Draining,
+        "INTERNAL" => ErrorKind::Internal,
+        "IO" => ErrorKind::Io,
+        "MESSAGE_TOO_LARGE" => ErrorKind::MessageTooLarge,
+        "NO_WORKER" => ErrorKind::NoWorker,
+        "OVERLOADED" => ErrorKind::Overloaded,
+        "PERMISSION_DENIED" => ErrorKind::PermissionDenied,
+        "PROTOCOL" => ErrorKind::Protocol,
+        "RESOURCE_EXHAUSTED" => ErrorKind::ResourceExhausted,
+        "SERIALIZATION" => ErrorKind::Serialization,
+        "STREAM" => ErrorKind::Stream,
+        "TLS" => ErrorKind::Tls,
+        "TRUNCATED" => ErrorKind::Truncated,
+        "UNAUTHENTICATED" => ErrorKind::Unauthenticated,
+        "UNKNOWN_METHOD" => ErrorKind::UnknownMethod,
+        other => panic!("unknown kind {other}"),
+    };
+    let executed = match case["executed"].as_str() {
+        Some("no") => Executed::No,
+        Some("maybe") => Executed::Maybe,
+        Some("yes") => Executed::Yes,
+        other => panic!("unknown value {other:?}"),
+    };
+    let error = RpcError::new(kind, executed, "test");
+    match case["class"].as_str() {
+        Some("unavailable") => error.with_class(ErrorClass::Unavailable),
+        Some("internal") => error.with_class(ErrorClass::Internal),
+        Some(other) => panic!("unknown class {other}"),
+        None => error,
+    }
 }

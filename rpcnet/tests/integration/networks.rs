@@ -155,6 +155,36 @@ async fn client_continues_at_a_new_address() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root and iproute2"]
+async fn stream_over_tcp_outlasts_the_absence_of_its_address() {
+    if !is_in_own_namespace("networks::stream_over_tcp_outlasts_the_absence_of_its_address") {
+        return;
+    }
+    let ip = |line: &str| run("ip", &Vec::from_iter(line.split(' ')));
+    let use_address = |host: u8| {
+        ip(&format!("address add 10.9.0.{host}/32 dev lo"));
+        ip(&format!("route replace local 10.9.0.1 dev lo table local src 10.9.0.{host}"));
+    };
+    use_address(1);
+    use_address(2);
+    let identity = rpcnet::Identity::self_signed(["10.9.0.1"]).expect("an identity");
+    let config = ClientConfig::trusting(&identity).build().expect("valid");
+    let listening = ServerConfig::builder().with_bind_addr("10.9.0.1:7443").with_identity(identity);
+    let _server = serve(listening.with_tcp_fallback(true)).await;
+    let client = ShapesClient::connect("tcp://10.9.0.1:7443", config).await.expect("TCP");
+    let (numbers, requests) = futures::channel::mpsc::unbounded();
+    let mut doubled = client.double(requests).await.expect("a stream");
+
+    use_address(3);
+    ip("address del 10.9.0.2/32 dev lo");
+    // This call succeeds once the client has found the old connection silent, and has opened another one.
+    client.with_timeout(Duration::from_secs(10)).echo(Bytes::new()).await.expect("a new connection");
+    use_address(2);
+    numbers.unbounded_send(2).expect("the call is open");
+    assert_eq!(doubled.next().await.expect("an item").expect("the stream continues"), 4);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs root and nftables"]
 async fn calls_continue_while_udp_is_dropped() {
     if !is_in_own_namespace("networks::calls_continue_while_udp_is_dropped") {

@@ -42,6 +42,17 @@ fn imports_follow_the_module_order_in_architecture_md() -> io::Result<()> {
 }
 
 #[test]
+fn call_imports_none_of_the_features_that_build_on_it() -> io::Result<()> {
+    let layers = layers(&fs::read_to_string(workspace().join("docs/ARCHITECTURE.md"))?, "| module |");
+    let layer = |name: &str| layers.iter().position(|layer| layer.iter().any(|module| module == name));
+    // The test above checks the imports against these rows.
+    for feature in ["slots", "interceptors", "reflection"] {
+        assert!(layer("call").is_some() && layer("call") < layer(feature), "{feature}");
+    }
+    Ok(())
+}
+
+#[test]
 fn halves_of_a_session_do_not_import_each_other() -> io::Result<()> {
     for halves in [["calling", "serving"], ["serving", "calling"]] {
         let [own, other] = halves.map(|half| vec!["session".to_owned(), half.to_owned()]);

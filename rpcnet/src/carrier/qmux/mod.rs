@@ -63,22 +63,11 @@ pub(crate) struct RemoteEnd {
     pub(crate) is_local: bool,
     /// The verified certificate chain, if this end has made a TLS handshake.
     pub(crate) certificates: Vec<Vec<u8>>,
-    /// The address from which this end has opened a TCP connection.
-    #[cfg(tcp)]
-    pub(crate) source: Option<SocketAddr>,
 }
 
 impl RemoteEnd {
     pub(crate) fn new(carrier: Carrier, addr: SocketAddr) -> Self {
-        Self {
-            carrier,
-            addr,
-            key: addr.into(),
-            is_local: carrier == Carrier::Unix,
-            certificates: Vec::new(),
-            #[cfg(tcp)]
-            source: None,
-        }
+        Self { carrier, addr, key: addr.into(), is_local: carrier == Carrier::Unix, certificates: Vec::new() }
     }
 }
 
@@ -128,8 +117,6 @@ pub(crate) fn start(socket: Socket, peer: RemoteEnd, role: Role, settings: &Conn
         carrier: peer.carrier,
         peer_addr: peer.addr,
         key: peer.key,
-        #[cfg(tcp)]
-        source: peer.source,
         certificates: Mutex::new(peer.certificates),
         own_streams_max: settings.quic_streams_max(),
         path,
@@ -152,8 +139,6 @@ pub(crate) struct Connection {
     pub(super) carrier: Carrier,
     pub(super) peer_addr: SocketAddr,
     key: PeerKey,
-    #[cfg(tcp)]
-    pub(super) source: Option<SocketAddr>,
     certificates: Mutex<Vec<Vec<u8>>>,
     own_streams_max: u64,
     pub(super) path: Arc<Path>,

@@ -27,7 +27,7 @@ pub(in crate::carrier) async fn connect(
     let peer = &mut RemoteEnd::new(route.carrier(), addr);
     let socket = match route {
         TargetRoute::Any | TargetRoute::Tcp => {
-            let socket = open(addr, config, peer).await?;
+            let socket = open(addr, config).await?;
             tls::connect(socket, PROTOCOL, Versions::Tls13, server_name, config, peer).await?
         }
         #[cfg(feature = "websocket")]
@@ -50,8 +50,7 @@ pub(in crate::carrier) async fn connect(
     Ok(connected)
 }
 
-/// Opens a TCP connection, and records its source address in `peer`.
-pub(super) async fn open(to: SocketAddr, config: &ClientConfig, peer: &mut RemoteEnd) -> Result<Socket, RpcError> {
+pub(super) async fn open(to: SocketAddr, config: &ClientConfig) -> Result<Socket, RpcError> {
     let opened = async {
         let socket = sockets::open(config.settings().transport.bind_addr.unwrap_or(to), Type::STREAM)?;
         let mut to = to;
@@ -66,7 +65,6 @@ pub(super) async fn open(to: SocketAddr, config: &ClientConfig, peer: &mut Remot
         TcpSocket::from_std_stream(socket.into()).connect(to).await
     };
     let stream = opened.await.map_err(|error| not_opened(Carrier::Tcp, error))?;
-    peer.source = stream.local_addr().ok();
     Ok(prepare(stream))
 }
 

@@ -12,6 +12,7 @@ use std::{
 };
 
 use arc_swap::ArcSwapOption;
+use futures::future::OptionFuture;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
@@ -231,6 +232,22 @@ impl ManagedConnection {
             let error = failures.borrow_and_update().as_ref().map(|failure| failure.error.clone());
             if let Some(error) = error.filter(|error| on_failure(error).is_break()) {
                 return Err(error);
+            }
+        }
+    }
+
+    /// Waits until the status or the health of the connection changes after this call. It counts as a waiting call.
+    pub(in crate::client) fn next_change(&self) -> impl Future<Output = ()> + Send + '_ {
+        let mut status = self.status.subscribe();
+        let health = self.current().map(|connection| connection.health().next_change());
+        async move {
+            let _waiting = CountGuard::begin(&self.waiting);
+            if health.is_none() {
+                self.request();
+            }
+            tokio::select! {
+                _ = status.changed() => {}
+                Some(()) = OptionFuture::from(health) => {}
             }
         }
     }

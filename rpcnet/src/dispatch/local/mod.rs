@@ -17,14 +17,13 @@ use super::{
 };
 use crate::{
     Context, Executed, Metadata, RemoteCaller, RpcError,
-    call::{
-        AnyRequest, Origin, Recipient, Reply, Response, StreamingCall, UnaryCall, deadline_exceeded, expired_unsent,
-    },
+    call::{Origin, Recipient, Reply, Response},
     channel::{LocalStream, RequestSink, ResponseReceiver, ResponseSource},
     codec::Body,
     config::InlineHandlers,
     interceptors::{Call, RunningAttempt, ended_by_interceptor},
     limits::{CallCharge, Claimant, Exemption, MemoryReservation, Share},
+    outgoing::{AnyRequest, StreamingCall, UnaryCall, deadline_exceeded, expired_unsent},
     proto::{Fields, Status},
     slots::{priority_of, priority_of_stream},
     sys::runtime::{sleep, timeout_at},

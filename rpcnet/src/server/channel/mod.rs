@@ -11,10 +11,11 @@ pub(super) use sessions::LocalSessions;
 use super::{Server, ServerShared};
 use crate::{
     RemoteCaller, RpcError, User,
-    call::{AnyRequest, Response, StreamingCall, UnaryCall, debug_fields},
+    call::{Response, debug_fields},
     channel::{Availability, Behalf, Channel, Halves, Pending, Properties, RawChannel},
     dispatch::{Evidence, LocalSession},
     limits::Refusal,
+    outgoing::{AnyRequest, StreamingCall, UnaryCall},
     proto::Outlook,
     target::NO_ADDR,
 };

@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use crate::{
     Context, RpcError,
-    call::{ClientMemory, StreamingCall},
+    call::ClientMemory,
     carrier::{
         FrameReceiver, Path, Windows,
         credit::{Credits, Receiver, WindowPool},
     },
     channel::RequestCredit,
+    outgoing::StreamingCall,
     proto::{Flow, Grant, Hello, ResponseHead},
 };
 

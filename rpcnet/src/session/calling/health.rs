@@ -1,9 +1,10 @@
 //! Tells whether the peer of a connection is heard, and whether it has workers if it is a director.
 
 use std::{
+    future::pending,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU32, Ordering},
     },
     time::Duration,
 };
@@ -28,6 +29,7 @@ pub struct ConnectionHealth {
     hearing: watch::Sender<Hearing>,
     /// A copy of `hearing == Overdue`, which each idempotent call reads without a lock.
     is_overdue: AtomicBool,
+    recoveries: AtomicU32,
     outlooks: watch::Sender<Outlooks>,
     /// Whether `outlooks` lists a method. Each call of a cluster reads it without a lock.
     lacks_workers: AtomicBool,
@@ -53,6 +55,7 @@ impl ConnectionHealth {
             path,
             hearing: watch::Sender::new(Hearing::Heard),
             is_overdue: AtomicBool::new(false),
+            recoveries: AtomicU32::new(0),
             outlooks: watch::Sender::default(),
             lacks_workers: AtomicBool::new(false),
             is_director: false,
@@ -83,7 +86,25 @@ impl ConnectionHealth {
         }
     }
 
+    /// Returns how often the peer has answered again after a silence.
+    pub fn recoveries(&self) -> u32 {
+        self.recoveries.load(Ordering::SeqCst)
+    }
+
+    /// Completes when the peer falls silent, is heard or announces outlooks after this call.
+    pub fn next_change(&self) -> impl Future<Output = ()> + Send + use<> {
+        let (mut hearing, mut outlooks) = (self.hearing.subscribe(), self.outlooks.subscribe());
+        async move {
+            tokio::select! {
+                Ok(()) = hearing.changed() => {}
+                Ok(()) = outlooks.changed() => {}
+                else => pending().await,
+            }
+        }
+    }
+
     pub(super) fn set(&self, hearing: Hearing) {
+        self.recoveries.fetch_add(u32::from(hearing == Hearing::Heard), Ordering::SeqCst);
         self.is_overdue.store(hearing == Hearing::Overdue, Ordering::SeqCst);
         self.hearing.send_replace(hearing);
     }

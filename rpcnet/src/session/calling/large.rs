@@ -7,19 +7,24 @@ use super::{
 };
 use crate::{
     Executed, RpcError,
-    call::{Phase, Response, UnaryCall, deadline_exceeded, expired_unsent},
+    call::{Phase, Response},
     carrier::{FrameReceiver, SendStream},
     codec::compress,
     error::executed_by,
+    outgoing::{UnaryCall, deadline_exceeded, expired_unsent},
     proto::{Fields, Flow, Frame, FrameKind, ProtocolError, ResponseHead, StreamKind},
     sys::runtime::{Instant, timeout_at},
 };
 
 impl Connection {
     /// Returns whether a call that has failed with `error` can be repeated to wait for memory. A director of 0.2.2 passes
-    /// the refusal of a worker on, but cannot let calls wait.
+    /// the refusal of a worker on, but cannot let calls wait. A callback must not wait for memory, which the calls that
+    /// wait for it may hold.
     pub fn can_wait_after(&self, error: &RpcError) -> bool {
-        error.is_budget_full() && error.executed() == Executed::No && self.shared.credit.limits_requests()
+        error.is_budget_full()
+            && error.executed() == Executed::No
+            && self.shared.credit.limits_requests()
+            && !self.is_callback()
     }
 
     /// Waits until a request of `bytes` may be encoded.
@@ -66,7 +71,8 @@ impl Connection {
         message: Bytes,
         unsent: Option<UnsentPermit>,
     ) -> Result<Response, RpcError> {
-        let flow = self.shared.credit.flow_of_request(message.len(), call.waits_for_memory());
+        // In a cluster, the call may have begun to wait at another worker than its handler's caller.
+        let flow = self.shared.credit.flow_of_request(message.len(), call.waits_for_memory() && !self.is_callback());
         let (message, compression) = compress(message, self.shared.compression);
         let fields = Fields { compression, flow, ..fields };
         let waiting = match flow {

@@ -43,8 +43,9 @@ pub(crate) use tasks::CallingSettings;
 
 use crate::{
     Carrier, ErrorKind, Executed, Metadata, RpcError,
-    call::{ClientMemory, Raw, UnaryCall, expired_unsent},
+    call::ClientMemory,
     carrier::{self, CLOSE_GRACE, Path, Stream},
+    outgoing::{Raw, UnaryCall, expired_unsent},
     proto::{CloseCode, Compression, Encoding, Fields, LoginResult, RequestHead, StreamKind},
     reflection::internal::{CalledSchema, Check, Comparison, ComparisonTask, ServerSchemas},
     sys::{

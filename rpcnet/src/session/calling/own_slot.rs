@@ -6,11 +6,10 @@ use bytes::BytesMut;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
-use super::Connection;
+use super::{Connection, StreamPermit};
 use crate::{
     RpcError,
-    call::{StreamingCall, ticket::TICKET_ONLY},
-    channel::{RequestSink, ResponseReceiver},
+    outgoing::StreamingCall,
     proto::{FrameKind, SlotLookup},
     sys::runtime::{sleep, sleep_until},
 };
@@ -84,21 +83,12 @@ impl Connection {
         }
     }
 
-    /// Starts a resumption without a borrowed slot. The server refuses it unless it has the stream's slot.
+    /// Waits for the permit of a resumption that borrows no slot. The server refuses it unless it has the stream's slot.
     ///
     /// # Errors
     ///
-    /// Returns the same errors as [`Connection::send`].
-    pub async fn start_in_own_slot(
-        self: &Arc<Self>,
-        call: &mut StreamingCall,
-        first: Option<&[u8]>,
-    ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
-        let permit = self.acquire_stream(call.start_deadline).await?.with_lease(self.lease_by_ticket(call.method_id));
-        call.metadata.insert(TICKET_ONLY, "")?;
-        let started = self.start_streaming(permit, call, first).await;
-        // A further attempt may have a borrowed slot.
-        call.metadata.remove(TICKET_ONLY);
-        started
+    /// Returns the same errors as [`Connection::acquire`].
+    pub(crate) async fn acquire_in_own_slot(&self, call: &StreamingCall) -> Result<StreamPermit, RpcError> {
+        Ok(self.acquire_stream(call.start_deadline).await?.in_own_slot(self.lease_by_ticket(call.method_id)))
     }
 }

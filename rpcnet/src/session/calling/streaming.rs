@@ -1,6 +1,6 @@
 //! Starts streaming calls.
 
-use std::{net::SocketAddr, sync::Arc};
+use std::{borrow::Cow, net::SocketAddr, sync::Arc};
 
 use futures::future::BoxFuture;
 use tokio::sync::OwnedSemaphorePermit;
@@ -10,9 +10,14 @@ use super::{
 };
 use crate::{
     ErrorKind, RpcError,
-    call::{Phase, StreamingCall, expired_unsent, owner::StreamOwner},
+    call::{
+        Phase,
+        owner::StreamOwner,
+        ticket::{TICKET_ONLY, ticket_in},
+    },
     channel::{RequestSink, ResponseReceiver, ResponseSource, StreamConnection, StreamHealth},
     interceptors::{Call, ended_by_interceptor},
+    outgoing::{StreamingCall, expired_unsent},
     proto::{Fields, Status, StreamKind},
     reflection::internal::Check,
     sys::runtime::Instant,
@@ -23,9 +28,15 @@ pub struct StreamPermit {
     _permit: OwnedSemaphorePermit,
     _open: CountedStream,
     lease: Option<Box<Lease>>,
+    /// Whether the call may only take over the slot that its ticket names.
+    is_for_own_slot: bool,
 }
 
 impl StreamPermit {
+    pub(super) fn in_own_slot(self, lease: Option<Lease>) -> Self {
+        Self { is_for_own_slot: true, ..self.with_lease(lease) }
+    }
+
     pub(super) fn with_lease(self, lease: Option<Lease>) -> Self {
         Self { lease: lease.map(Box::new), ..self }
     }
@@ -44,6 +55,7 @@ impl Connection {
             _permit: permit,
             _open: self.shared.permits.begin_stream(),
             lease: None,
+            is_for_own_slot: false,
         })
     }
 
@@ -75,14 +87,14 @@ impl Connection {
     /// # Errors
     ///
     /// Returns the same errors as [`Connection::send`].
-    pub async fn start_streaming(
+    pub(crate) async fn start_streaming(
         self: &Arc<Self>,
         mut permit: StreamPermit,
         call: &StreamingCall,
         first: Option<&[u8]>,
     ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
         self.check_request_size(first.map_or(0, <[u8]>::len))?;
-        let mut lease = permit.lease.take();
+        let (mut lease, is_for_own_slot) = (permit.lease.take(), permit.is_for_own_slot);
         let permit = match self.check_schema(call.schema, call.method_id) {
             Check::Passed => permit,
             Check::Refused(reason) => return Err(refusal_error(reason)),
@@ -110,8 +122,11 @@ impl Connection {
                 }
             }
         };
-        let metadata = attempt.as_ref().map_or(&call.metadata, |attempt| &attempt.metadata);
-        let fields = self.request_fields(call.schema, metadata, call.encoding, call.forwarded_user.clone())?;
+        let mut metadata = Cow::Borrowed(attempt.as_ref().map_or(&call.metadata, |attempt| &attempt.metadata));
+        if is_for_own_slot && ticket_in(&metadata).is_some() {
+            metadata.to_mut().insert(TICKET_ONLY, "")?;
+        }
+        let fields = self.request_fields(call.schema, &metadata, call.encoding, call.forwarded_user.clone())?;
         call.timeline.sent();
         let time_left_ms = call.time_left_ms().ok_or_else(expired_unsent)?;
         let encoding = fields.encoding;

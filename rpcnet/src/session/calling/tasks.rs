@@ -33,7 +33,7 @@ use crate::{
     reflection::internal::ServerSchemas,
     sys::{
         Latch,
-        runtime::{Instant, Runtime, sleep, spawn},
+        runtime::{Instant, Runtime, spawn},
     },
     target::Link,
 };
@@ -178,7 +178,6 @@ impl Connection {
             let error = tokio::select! {
                 error = task.watch_liveness(probing) => error,
                 error = task.carrier.peer_gone() => error,
-                error = task.address_lost() => error,
                 error = task.accept_responses(&mut acceptor) => error,
                 error = control::read(&mut control, &task, offers.as_deref()) => error,
                 Some(Err(error)) = OptionFuture::from(writing) => error,
@@ -304,18 +303,6 @@ impl Shared {
         liveness.watch(|| self.lanes.iter().for_each(Lane::wake_callers)).await
     }
 
-    /// Returns when the peer is silent because this machine has lost the connection's address.
-    async fn address_lost(&self) -> RpcError {
-        loop {
-            self.health.silent().await;
-            if self.carrier.has_lost_its_address() {
-                let message = "connection lost: this machine no longer has its address; only QUIC follows a new one";
-                return RpcError::new(ErrorKind::Connection, Executed::Maybe, message);
-            }
-            Box::pin(sleep(ADDRESS_CHECK_INTERVAL)).await;
-        }
-    }
-
     /// Sends a packet that the peer must answer.
     fn ping(&self) {
         self.carrier.ping();
@@ -341,6 +328,3 @@ impl Shared {
         self.lanes.iter().for_each(|lane| lane.close(error));
     }
 }
-
-/// How often a silent connection checks its local address.
-const ADDRESS_CHECK_INTERVAL: Duration = Duration::from_secs(1);

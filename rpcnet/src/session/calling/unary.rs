@@ -14,9 +14,10 @@ use super::{
 };
 use crate::{
     Context, Executed, Metadata, RpcError,
-    call::{AnyRequest, Encode, Phase, Response, UnaryCall, expired_unsent},
+    call::{Phase, Response},
     codec::Scratch,
     interceptors::{AttemptInterceptors, Call, RunningAttempt},
+    outgoing::{AnyRequest, Encode, UnaryCall, expired_unsent},
     proto::{Fields, LANE_MESSAGE_BYTES_MAX, Status},
     reflection::internal::Check,
     sys::runtime::{Instant, is_elsewhere},
@@ -34,7 +35,7 @@ impl Connection {
     /// time.
     ///
     /// The current task must be the first to poll the returned future. At `wake_at`, the task is woken if there is no
-    /// response yet (see [`ResponseFuture::unless_late`]).
+    /// response yet (see [`ResponseFuture::poll_unless_late`]).
     ///
     /// # Errors
     ///
@@ -201,7 +202,7 @@ impl Connection {
         let bytes = scratch.bytes.len();
         self.check_request_size(bytes)?;
         if bytes > LANE_MESSAGE_BYTES_MAX || call.waits_for_memory() {
-            let needs_room = bytes > LANE_MESSAGE_BYTES_MAX && !call.is_late();
+            let needs_room = bytes > LANE_MESSAGE_BYTES_MAX && !call.is_late() && !self.is_callback();
             let unsent = unsent.or_else(|| needs_room.then(|| self.unsent.try_acquire(call, bytes))?);
             if needs_room && unsent.is_none() {
                 return Ok(Submitted::Postponed(permit, bytes));

@@ -47,9 +47,9 @@ pub(in crate::carrier::tcp) async fn connect(
     let mut socket = match config.proxy_for(route) {
         Some(proxy) => {
             let request = tunnel_request(host, *is_secure, proxy, &user_agent)?;
-            tunnel(addr, config, peer, request).await.map_err(|error| error.at(proxy))?
+            tunnel(addr, config, request).await.map_err(|error| error.at(proxy))?
         }
-        None => open(addr, config, peer).await?,
+        None => open(addr, config).await?,
     };
     if *is_secure {
         let versions = if web.allows_tls12 { Versions::Tls12And13 } else { Versions::Tls13 };
@@ -89,13 +89,8 @@ fn tunnel_request(
 }
 
 /// Asks the proxy at `addr` for a tunnel (RFC 9110, section 9.3.6).
-async fn tunnel(
-    addr: SocketAddr,
-    config: &ClientConfig,
-    peer: &mut RemoteEnd,
-    request: Request<String>,
-) -> Result<Socket, RpcError> {
-    let socket = open(addr, config, peer).await?;
+async fn tunnel(addr: SocketAddr, config: &ClientConfig, request: Request<String>) -> Result<Socket, RpcError> {
+    let socket = open(addr, config).await?;
     let upgraded = upgrade(socket, request, |response| check_tunnel(response.status())).await?;
     match upgraded.downcast::<TokioIo<Socket>>() {
         // The client speaks first in the tunnel.

@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use super::{Lease, Supplier, Waiter, lease::BorrowedPool};
 use crate::{
     RpcError,
+    outgoing::AnyCall,
     session::calling::{CallPermit, Connection, ResponseFuture, StreamPermit, permits::OwnedCallPermit},
     sys::runtime::Instant,
     waiting::{Estimate, Feedback, Stopwatch},
@@ -21,6 +22,8 @@ struct Resources {
     /// The parts of the queue that learn from a unary call.
     duration: Option<Arc<Estimate>>,
     feedback: Option<Feedback>,
+    /// Runs since the connection's own queue has chosen the call.
+    stopwatch: Option<Stopwatch>,
 }
 
 /// A call's part of the connection's limit for its kind of calls.
@@ -45,23 +48,25 @@ impl Permit {
     }
 
     /// Takes the part with which a unary call is sent. `connection` must be the one that has issued the permit.
-    pub fn take_for_call<'a>(&mut self, connection: &'a Connection) -> Option<CallPermit<'a>> {
+    pub(crate) fn take_for_call<'a>(&mut self, connection: &'a Connection) -> Option<CallPermit<'a>> {
         let Capacity::Call(permit) = self.0.capacity.take()? else { return None };
         Some(permit.attach(&connection.shared.permits))
     }
 
     /// Keeps the slot until the response of a unary call has arrived.
-    pub fn keep_for(self, response: &mut ResponseFuture<'_>) {
+    pub(crate) fn keep_for(self, response: &mut ResponseFuture<'_>) {
         if let Some(lease) = self.0.lease {
             response.hold(lease);
         }
-        if self.0.duration.is_some() || self.0.feedback.is_some() {
+        if let Some(stopwatch) = self.0.stopwatch {
+            response.measure(stopwatch);
+        } else if self.0.duration.is_some() || self.0.feedback.is_some() {
             response.measure(Stopwatch::since(Instant::now(), self.0.duration, self.0.feedback));
         }
     }
 
     /// Returns the permit of a streaming call, with its slot.
-    pub fn into_stream_permit(self) -> Option<StreamPermit> {
+    pub(crate) fn into_stream_permit(self) -> Option<StreamPermit> {
         let Resources { capacity: Some(Capacity::Stream(permit)), lease, .. } = *self.0 else { return None };
         Some(permit.with_lease(lease))
     }
@@ -149,8 +154,24 @@ impl Connection {
         Some(permit)
     }
 
-    /// Waits for the slot of a call that can use only this connection. `size` returns the size of its request.
-    pub(crate) async fn admit(
+    /// Waits for the permit of a call that can use only this connection. `size` returns the size of its request.
+    pub(crate) async fn wait_for_permit(
+        self: &Arc<Self>,
+        call: AnyCall<'_>,
+        size: &mut (dyn FnMut() -> usize + Send),
+    ) -> Result<Permit, RpcError> {
+        let (capacity, stopwatch) = match call {
+            _ if self.has_slots_for(call.method_id()) => return self.wait_for_slot(Waiter::of(call), size).await,
+            AnyCall::Unary(call) => {
+                let (permit, stopwatch) = self.acquire_measured(call).await?;
+                (Capacity::Call(permit.detach(&self.shared.permits)), stopwatch)
+            }
+            AnyCall::Streaming(call) => (Capacity::Stream(self.acquire_stream(call.start_deadline).await?), None),
+        };
+        Ok(Permit(Box::new(Resources { capacity: Some(capacity), stopwatch, ..Resources::default() })))
+    }
+
+    async fn wait_for_slot(
         self: &Arc<Self>,
         waiter: Waiter,
         size: &mut (dyn FnMut() -> usize + Send),

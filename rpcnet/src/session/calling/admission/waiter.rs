@@ -2,7 +2,7 @@
 
 use crate::{
     ErrorKind, Executed, RpcError,
-    call::{StreamingCall, UnaryCall},
+    outgoing::{AnyCall, StreamingCall, UnaryCall},
     slots::{priority_of, priority_of_stream},
     sys::runtime::Instant,
     waiting::Rank,
@@ -24,6 +24,14 @@ pub struct Waiter {
 }
 
 impl Waiter {
+    /// Describes a call.
+    pub fn of(call: AnyCall<'_>) -> Self {
+        match call {
+            AnyCall::Unary(call) => Self::unary(call),
+            AnyCall::Streaming(call) => Self::streaming(call),
+        }
+    }
+
     /// Describes a unary call.
     pub fn unary(call: &UnaryCall) -> Self {
         Self {

@@ -11,9 +11,7 @@ use std::{
 };
 
 use crate::{
-    Context, Executed, RpcError,
-    call::{Response, deadline_exceeded},
-    proto::ProtocolError,
+    Context, Executed, RpcError, call::Response, outgoing::deadline_exceeded, proto::ProtocolError,
     sys::runtime::Instant,
 };
 

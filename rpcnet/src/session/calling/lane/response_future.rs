@@ -1,7 +1,6 @@
 //! The future that waits for the response to a call.
 
 use std::{
-    future::{Future, pending, poll_fn},
     mem,
     pin::Pin,
     task::{self, Poll, ready},
@@ -89,49 +88,29 @@ impl<'a> ResponseFuture<'a> {
         self.0 = State::Measured(Box::new(call), Box::new(stopwatch));
     }
 
-    /// Waits for the response. Returns `None` if the method stalls first, or `wake_at` passes. The call continues.
-    ///
-    /// `wake_at` must be the same value with which the call was sent. The lane wakes the caller in both cases, because
-    /// a timer for each call would cost as much as the rest of the call.
-    pub async fn unless_late(
-        &mut self,
-        health: &ConnectionHealth,
-        method_id: u64,
-        wake_at: Option<Instant>,
-    ) -> Option<Result<Response, RpcError>> {
-        if self.0.is_large() {
-            return Box::pin(self.unless_late_with_timer(health, method_id, wake_at)).await;
-        }
-        poll_fn(|cx| {
-            let was_submitted = matches!(self.0, State::Submitted(_));
-            let is_due = || !was_submitted && wake_at.is_some_and(|wake_at| Instant::now() >= wake_at);
-            match Pin::new(&mut *self).poll(cx) {
-                Poll::Ready(response) => Poll::Ready(Some(response)),
-                Poll::Pending if health.is_stalled(method_id) || is_due() => Poll::Ready(None),
-                Poll::Pending => Poll::Pending,
-            }
-        })
-        .await
+    /// Returns whether the call shares a lane, which wakes its caller when it is late.
+    #[inline]
+    pub(crate) fn is_on_lane(&self) -> bool {
+        !self.0.is_large()
     }
 
-    /// Like [`ResponseFuture::unless_late`], for any `wake_at`.
-    pub async fn unless_late_with_timer(
+    /// Polls a call on a lane. Returns `None` if the method stalls first, or `wake_at` passes. The call continues.
+    ///
+    /// `wake_at` must be the same value with which the call was sent.
+    #[inline]
+    pub(crate) fn poll_unless_late(
         &mut self,
         health: &ConnectionHealth,
         method_id: u64,
         wake_at: Option<Instant>,
-    ) -> Option<Result<Response, RpcError>> {
-        let due = async {
-            match wake_at {
-                Some(wake_at) => sleep_until(wake_at).await,
-                None => pending().await,
-            }
-        };
-        tokio::select! {
-            biased;
-            response = self => Some(response),
-            () = health.stalled(method_id) => None,
-            () = due => None,
+        cx: &mut task::Context<'_>,
+    ) -> Poll<Option<Result<Response, RpcError>>> {
+        let was_submitted = matches!(self.0, State::Submitted(_));
+        let is_due = || !was_submitted && wake_at.is_some_and(|wake_at| Instant::now() >= wake_at);
+        match self.0.poll(cx) {
+            Poll::Ready(response) => Poll::Ready(Some(response)),
+            Poll::Pending if health.is_stalled(method_id) || is_due() => Poll::Ready(None),
+            Poll::Pending => Poll::Pending,
         }
     }
 }

@@ -12,13 +12,13 @@
 
 use std::any::TypeId;
 
-use super::{
-    MethodResult, Reply, Streaming,
-    error_traits::RegisterErrors,
-    returned::{Declared, NoError},
-};
 use crate::{
     Method, RpcError,
+    call::{
+        MethodResult, Reply, Streaming,
+        error_traits::RegisterErrors,
+        returned::{Declared, NoError},
+    },
     codec::{self, Arguments, Cursor, Payload, ReceivedLists, ResponseLimits, SentLists},
     proto::{Encoding, Status},
     reflection::internal::Described,
@@ -213,7 +213,7 @@ impl<T: Payload, E: Payload + 'static> WireOutcome for Result<T, E> {
 
     fn error_reply(error: E, encoding: Encoding) -> Reply {
         // Encoding a `HandlerError` replaces this with its message.
-        super::cause::Cause::set_message(super::error_name::describe(&error));
+        crate::call::cause::Cause::set_message(crate::call::error_name::describe(&error));
         Reply::encode_error(&error, encoding)
     }
 
@@ -222,7 +222,7 @@ impl<T: Payload, E: Payload + 'static> WireOutcome for Result<T, E> {
     }
 
     fn note_received_error(error: &E) {
-        super::cause::Cause::set_received_error(|| super::error_name::describe(error));
+        crate::call::cause::Cause::set_received_error(|| crate::call::error_name::describe(error));
     }
 
     fn decode_error(body: &[u8], limits: ResponseLimits) -> Result<E, RpcError> {

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
+
 use super::{Availability, Behalf, Channel, Halves, Pending, Properties, RawChannel};
 use crate::{
-    RpcError,
-    call::{AnyRequest, Response, StreamingCall, UnaryCall, Verdict},
+    call::Response,
     interceptors::AttemptInterceptors,
+    outgoing::{AnyRequest, StreamingCall, UnaryCall},
     proto::Outlook,
 };
 
@@ -35,18 +37,12 @@ impl<C: Channel> RawChannel for InterceptedAttempts<C> {
     }
 
     fn streaming<'a>(&'a self, call: &'a mut StreamingCall, first: Option<&'a [u8]>) -> Pending<'a, Halves> {
-        Box::pin(async move {
-            let outer = call.interceptors.take();
-            call.interceptors = Some(self.interceptors.after(outer.as_ref()));
-            let streams = self.channel.streaming(call, first).await;
-            // Restores the original interceptors, because the next attempt adds the interceptors of this channel again.
-            call.interceptors = outer;
-            streams
-        })
+        call.interceptors = Some(self.interceptors.after(call.interceptors.as_ref()));
+        self.channel.streaming(call, first)
     }
 
-    fn may_repeat(&self, call: &mut StreamingCall, error: &RpcError, verdict: Verdict) -> bool {
-        self.channel.may_repeat(call, error, verdict)
+    fn next_change(&self, method_id: u64) -> BoxFuture<'_, ()> {
+        self.channel.next_change(method_id)
     }
 
     fn availability(&self, call: &StreamingCall) -> Availability {

@@ -1,5 +1,8 @@
 //! Calls as a client describes them to a channel: method, deadline and metadata.
 
+mod any_call;
+mod in_flight;
+
 use std::{
     sync::{
         Arc,
@@ -9,16 +12,17 @@ use std::{
 };
 
 use bytes::Bytes;
+use parking_lot::MutexGuard;
 
-use super::{
-    CapturedMetadata, Context, CountedMessages, FailedAttempts, MessageQueue, Metadata, Method, Verdict, method_id,
-    owner::{StreamOwner, needs_login},
-    ticket::ticket_in,
-    timeline::Timeline,
-    visits::{Fate, PastVisit},
-};
+pub use self::any_call::AnyCall;
 use crate::{
     ErrorKind, Executed, RpcError,
+    call::{
+        CapturedMetadata, Context, CountedMessages, MessageQueue, Metadata, Method, Timeline, method_id,
+        owner::{StreamOwner, needs_login},
+        ticket::ticket_in,
+        visits::Visits,
+    },
     codec::Scratch,
     interceptors::AttemptInterceptors,
     proto::{Encoding, LANE_MESSAGE_BYTES_MAX, Pacing},
@@ -122,13 +126,6 @@ pub struct StreamingCall {
     /// Whether the call continues a resumable stream.
     pub(crate) is_resumption: bool,
     pub(crate) owner: Arc<StreamOwner>,
-    pub(crate) attempts: FailedAttempts,
-    attempt_count: u32,
-    /// The number of attempts that still run on silent servers.
-    silent_attempts: u32,
-    /// The ids of the servers at which the call has failed. The channel chooses the ids.
-    failed_at: Vec<u64>,
-    last_error: Option<RpcError>,
 }
 
 /// The method that a call is made to, and the encoding of its messages.
@@ -236,12 +233,12 @@ impl UnaryCall {
 
     /// Returns whether [`UnaryCall::wait_for_memory`] was called.
     #[inline]
-    pub fn waits_for_memory(&self) -> bool {
+    pub(crate) fn waits_for_memory(&self) -> bool {
         self.waits_for_memory.0.load(Ordering::Relaxed)
     }
 
     /// Lets the further attempts pass the requests that wait to be sent, because an earlier attempt may respond meanwhile.
-    pub fn set_late(&self) {
+    pub(crate) fn set_late(&self) {
         self.is_late.0.store(true, Ordering::Relaxed);
     }
 
@@ -340,11 +337,6 @@ impl StreamingCall {
             keeps_request: false,
             is_resumption: false,
             owner: Arc::default(),
-            attempts: FailedAttempts::default(),
-            attempt_count: 0,
-            silent_attempts: 0,
-            failed_at: Vec::new(),
-            last_error: None,
         }
     }
 
@@ -414,74 +406,9 @@ impl StreamingCall {
         ticket_in(&self.metadata)
     }
 
-    /// Returns the number of attempts so far.
-    pub fn attempt_count(&self) -> u32 {
-        self.attempt_count
-    }
-
-    /// Returns the number of earlier attempts that still run on silent servers.
-    pub fn silent_attempts(&self) -> u32 {
-        self.silent_attempts
-    }
-
-    /// Returns the ids of the servers at which the call has failed.
-    ///
-    /// Servers that were draining, or whose connection was lost before the request left, are not included: they may
-    /// accept the call later.
-    pub fn failed_at(&self) -> &[u64] {
-        &self.failed_at
-    }
-
-    /// Returns the error of the last attempt.
-    pub fn last_error(&self) -> Option<&RpcError> {
-        self.last_error.as_ref()
-    }
-
-    /// Records that the call is sent to the server with the id `server`. The channel chooses the ids.
-    pub fn record_attempt(&mut self, server: u64) {
-        self.attempt_count += 1;
-        self.failed_at.push(server);
-    }
-
-    /// Records that a worker has received the stream. `fate` returns the state of that connection.
-    pub fn record_visit(&self, worker: u64, fate: impl Fn() -> Fate + Send + 'static) {
-        self.owner.visits.lock().add(worker, fate);
-    }
-
-    /// Records that workers fail without the stream, so that it is not blamed for the loss of its own ones.
-    pub fn record_outage(&mut self) {
-        self.owner.visits.lock().on_outage();
-        self.attempts.forget_losses();
-    }
-
-    /// Returns whether the stream may once more blame its losses on something else that crashes workers.
-    pub fn use_excuse(&mut self) -> bool {
-        self.owner.visits.lock().use_excuse()
-    }
-
-    /// Returns the workers that have run the stream since its last progress, also in its earlier calls. Call it
-    /// only between attempts.
-    pub fn visits(&self) -> Vec<PastVisit> {
-        self.owner.visits.lock().past()
-    }
-
-    /// Records that the last attempt has failed.
-    pub(crate) fn record_error(&mut self, error: &RpcError) {
-        if let Some(worker) = self.failed_at.last().filter(|_| error.executed() == Executed::No) {
-            self.owner.visits.lock().remove(*worker);
-        }
-        let was_drained = self.visits().last().is_some_and(|visit| visit.fate == Fate::Drained);
-        // A stream that has started outlasts failed calls. Only its visits can end it.
-        if !self.is_resumption && !was_drained {
-            self.attempts.count_loss(error);
-        }
-        let never_left = error.kind() == ErrorKind::Connection && error.executed() == Executed::No;
-        if never_left || error.kind() == ErrorKind::Draining {
-            self.failed_at.pop();
-        }
-        self.attempts.record(error.executed());
-        self.timeline.end_attempt();
-        self.last_error = Some(error.clone());
+    /// Returns the workers that have run the stream since its last progress, also in its earlier calls.
+    pub fn visits(&self) -> MutexGuard<'_, Visits> {
+        self.owner.visits.lock()
     }
 
     /// Replaces the connection of the last attempt if a new one may have the login that it lacked. Returns whether it
@@ -493,20 +420,6 @@ impl StreamingCall {
             *self.owner.of_connection.lock() = None;
         }
         true
-    }
-
-    /// Returns a copy for an attempt beside the current one, whose server is silent. Returns `None` if the call has no
-    /// attempts left.
-    pub(crate) fn beside(&self) -> Option<Self> {
-        let mut call = self.clone();
-        // The silent server has not failed the call, and can take it on a new connection.
-        call.failed_at.pop();
-        call.silent_attempts += 1;
-        if !call.is_resumption {
-            call.attempts.count_silence();
-        }
-        call.attempts.record(Executed::Maybe);
-        call.attempts.permit(Verdict::Retry).then_some(call)
     }
 
     /// Removes the default timeout from the waits that the caller of a director limits itself, by cancelling the call.

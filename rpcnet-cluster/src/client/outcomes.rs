@@ -1,45 +1,8 @@
-//! Applies the retry table to an attempt, and decides whether the worker has failed. This module performs no IO.
+//! Decides whether an error is the failure of a worker. This module performs no IO.
 
-use rpcnet::{
-    __internal::channel::{Response, Verdict},
-    ErrorClass, ErrorKind, Executed, RpcError,
-};
+use rpcnet::{ErrorClass, ErrorKind, RpcError};
 
 use crate::balance::CallOutcome;
-
-/// How a call continues after an attempt.
-#[derive(Debug)]
-pub(super) enum Decision {
-    /// The call has its response, or an error that would be the same with any worker.
-    Done(Result<Response, RpcError>),
-    /// The call is sent to another worker. The attempt never reached a handler and does not count as a retry.
-    Redispatch(RpcError),
-    /// The call is sent to another worker if the retry budget allows it. Otherwise, it ends with the handler's
-    /// response if there is one, because that has the metadata.
-    Retry(RpcError, Option<Response>),
-}
-
-/// Returns the outcome of an attempt for the worker's statistics, and how the call continues.
-pub(super) fn decide(result: Result<Response, RpcError>, idempotent: bool) -> (CallOutcome, Decision) {
-    let error = match &result {
-        Ok(answer) if answer.is_ok() => None,
-        Ok(answer) => answer.error(),
-        Err(error) => Some(error.clone()),
-    };
-    let Some(error) = error else { return (CallOutcome::Success, Decision::Done(result)) };
-    let outcome = match (&result, error.kind(), error.executed()) {
-        // The worker does not support what the call requires.
-        (Ok(_), ErrorKind::Protocol, Executed::No) => CallOutcome::ErrorResponse,
-        _ => outcome_of(&error),
-    };
-    let decision = match Verdict::of(&error, idempotent) {
-        Verdict::Resend => Decision::Redispatch(error),
-        Verdict::Retry if error.kind() == ErrorKind::Application => Decision::Retry(error, result.ok()),
-        Verdict::Retry => Decision::Retry(error, None),
-        Verdict::Fail => Decision::Done(result),
-    };
-    (outcome, decision)
-}
 
 /// Maps an error to the outcome for the worker's statistics.
 pub(super) fn outcome_of(error: &RpcError) -> CallOutcome {
@@ -73,6 +36,8 @@ pub(super) fn is_failure_after_start(error: &RpcError) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use rpcnet::Executed;
+
     use super::*;
 
     #[test]

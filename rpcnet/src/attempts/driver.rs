@@ -1,0 +1,230 @@
+//! The loop of attempts, and the race between those that run at the same time.
+
+use std::{
+    future::{pending, poll_fn},
+    mem,
+    ops::ControlFlow::{self, Break, Continue},
+    pin::pin,
+    sync::Arc,
+    task::Poll,
+};
+
+use futures::{FutureExt, future::BoxFuture};
+
+use super::{
+    CallAttempts, Choice, Delivery, Failure, Route, Running,
+    machine::Next,
+    request::{Answer, Request, Sent},
+};
+use crate::{
+    ErrorKind, Executed, RpcError,
+    call::Response,
+    channel::{Halves, Pending},
+    outgoing::{AnyCall, AnyRequest, StreamingCall, UnaryCall},
+    session::calling::Connection,
+};
+
+/// Makes a unary call on `route`.
+#[doc(hidden)]
+pub fn make_call<'a>(
+    mut route: impl Route + 'a,
+    call: &'a UnaryCall,
+    message: AnyRequest<'a>,
+) -> Pending<'a, Response> {
+    Box::pin(async move {
+        let mut attempts = CallAttempts::new(route.attempts_max(), call.is_idempotent());
+        match drive(&mut route, &mut Request::Unary(call, message), &mut attempts, Vec::new()).await {
+            Some(Ok(Answer::Response(response))) => Ok(response),
+            Some(Err(error)) => Err(error),
+            Some(Ok(Answer::Stream(_))) | None => Err(without_answer()),
+        }
+    })
+}
+
+/// Starts a streaming call on `route`. If the call keeps its request, also waits for the start of the response.
+#[doc(hidden)]
+pub fn start_stream<'a>(
+    mut route: impl Route + 'a,
+    call: &'a StreamingCall,
+    first: Option<&'a [u8]>,
+) -> Pending<'a, Halves> {
+    Box::pin(async move {
+        let mut attempts = CallAttempts::new(route.attempts_max(), call.is_repeatable());
+        match drive(&mut route, &mut Request::Streaming(call, first), &mut attempts, Vec::new()).await {
+            Some(Ok(Answer::Stream(halves))) => Ok(*halves),
+            Some(Err(error)) => Err(error),
+            Some(Ok(Answer::Response(_))) | None => Err(without_answer()),
+        }
+    })
+}
+
+/// The result of the whole call.
+type Outcome = Result<Answer, RpcError>;
+
+/// An attempt that runs while the route looks for another connection.
+struct Racing<'c, A> {
+    sent: Sent<'c>,
+    connection: &'c Arc<Connection>,
+    attempt: A,
+}
+
+/// An attempt that has ended.
+struct Ended<'c, A> {
+    connection: &'c Arc<Connection>,
+    attempt: A,
+    delivery: Delivery,
+    result: Result<Answer, RpcError>,
+}
+
+/// Makes attempts until the call has its outcome.
+///
+/// An attempt borrows its connection from this function. So the function calls itself to continue beside that attempt,
+/// and passes it on in `racing`. Such a nested call returns `None` once all of these attempts have failed.
+async fn drive<'a: 'e, 'e, R: Route>(
+    route: &mut R,
+    request: &mut Request<'a>,
+    attempts: &mut CallAttempts,
+    mut racing: Vec<Racing<'e, R::Attempt>>,
+) -> Option<Outcome> {
+    let call = request.call();
+    let is_nested = !racing.is_empty();
+    'attempts: while !(is_nested && racing.is_empty()) {
+        let connection;
+        let ended = 'attempt: {
+            let choice = match route.try_pick() {
+                Some(choice) => choice,
+                None => match Box::pin(pick(route, request, attempts, &mut racing)).await {
+                    Continue(Ok(choice)) => choice,
+                    Continue(Err(error)) if attempts.on_no_connection(&error) == Next::Wait => continue 'attempts,
+                    Continue(Err(error)) => {
+                        return Some(Err(call.timeline().explain(attempts.final_error(error), None)));
+                    }
+                    Break(ended) => break 'attempt ended,
+                },
+            };
+            let (admission, mut attempt);
+            Choice { connection, admission, attempt } = choice;
+            let connection = &connection;
+            let sending = race(&mut racing, pin!(request.send(connection, admission, route, &mut attempt))).await;
+            let mut sent = match sending {
+                Continue(Ok(Some(sent))) => sent,
+                Continue(Ok(None)) => {
+                    route.on_busy(attempt, connection);
+                    continue 'attempts;
+                }
+                Continue(Err(error)) => {
+                    break 'attempt Ended { connection, attempt, delivery: Delivery::Unsent, result: Err(error) };
+                }
+                Break(ended) => break 'attempt ended,
+            };
+            attempts.on_sent();
+            if racing.is_empty()
+                && let Some(result) = poll_fn(|cx| sent.poll_unless_late(call, connection.health(), cx)).await
+            {
+                break 'attempt Ended { connection, attempt, delivery: Delivery::Sent, result };
+            }
+            let mut all = mem::take(&mut racing);
+            all.push(Racing { sent, connection, attempt });
+            match drive_nested(route, request, attempts, all).await {
+                Some(outcome) => return Some(outcome),
+                None => continue 'attempts,
+            }
+        };
+        if let Some(outcome) = settle(route, call, attempts, ended) {
+            return Some(outcome);
+        }
+    }
+    None
+}
+
+fn drive_nested<'n, 'a: 'n, R: Route>(
+    route: &'n mut R,
+    request: &'n mut Request<'a>,
+    attempts: &'n mut CallAttempts,
+    racing: Vec<Racing<'n, R::Attempt>>,
+) -> BoxFuture<'n, Option<Outcome>> {
+    Box::pin(drive(route, request, attempts, racing))
+}
+
+/// Waits for the connection of the next attempt, if the call may have one, or for the end of a running attempt.
+async fn pick<'c, R: Route>(
+    route: &mut R,
+    request: &mut Request<'_>,
+    attempts: &mut CallAttempts,
+    racing: &mut Vec<Racing<'c, R::Attempt>>,
+) -> ControlFlow<Ended<'c, R::Attempt>, Result<Choice<R::Attempt>, RpcError>> {
+    let call = request.call();
+    let running = Running { connections: racing.iter().map(|it| it.connection).collect(), method_id: call.method_id() };
+    let size = &mut move || request.size();
+    let picking = if attempts.may_start() { route.pick(size, attempts, &running) } else { Box::pin(pending()) };
+    let picked = race(racing, picking).await;
+    if !running.is_empty() && picked.is_continue() {
+        call.timeline().end_attempt();
+        if let AnyCall::Unary(call) = call {
+            call.set_late();
+        }
+    }
+    picked
+}
+
+/// Waits for `work`, unless one of the `racing` attempts ends first.
+#[inline]
+fn race<'c, A, F: Future + Unpin>(
+    racing: &mut Vec<Racing<'c, A>>,
+    mut work: F,
+) -> impl Future<Output = ControlFlow<Ended<'c, A>, F::Output>> {
+    poll_fn(move |cx| {
+        for index in 0..racing.len() {
+            if let Poll::Ready(result) = racing[index].sent.poll(cx) {
+                let Racing { connection, attempt, .. } = racing.remove(index);
+                return Poll::Ready(Break(Ended { connection, attempt, delivery: Delivery::Sent, result }));
+            }
+        }
+        work.poll_unpin(cx).map(Continue)
+    })
+}
+
+/// Reports the end of an attempt. Returns the outcome of the call, unless that continues.
+#[inline]
+fn settle<R: Route>(
+    route: &mut R,
+    call: AnyCall<'_>,
+    attempts: &mut CallAttempts,
+    Ended { connection, attempt, delivery, result }: Ended<'_, R::Attempt>,
+) -> Option<Outcome> {
+    let (error, response) = match result {
+        Ok(Answer::Response(response)) if !response.is_ok() => {
+            (response.error().unwrap_or_else(without_answer), Some(response))
+        }
+        Ok(answer) => {
+            route.on_success(attempt);
+            return Some(Ok(answer));
+        }
+        Err(error) => (error, None),
+    };
+    let mut failure = Failure { verdict: attempts.verdict(&error, delivery), error, response, delivery };
+    let prospect = route.on_failure(attempt, connection, &mut failure, attempts);
+    let Failure { error, response, .. } = failure;
+    let continues = match attempts.on_failure(&error, delivery, prospect) {
+        Next::Resend | Next::Wait => true,
+        Next::Retry => route.try_retry(attempts),
+        Next::End => false,
+    };
+    if continues {
+        call.timeline().end_attempt();
+        return None;
+    }
+    Some(match response {
+        // Only the client can tell where the time was spent, and that another attempt may have run.
+        Some(response) if !response.missed_deadline() && !attempts.contradicts(&error) => {
+            Ok(Answer::Response(response))
+        }
+        _ => Err(call.timeline().explain(attempts.final_error(error), Some(connection.remote_addr()))),
+    })
+}
+
+/// Returns the error for an outcome that does not fit its call, which the types cannot rule out.
+#[cold]
+fn without_answer() -> RpcError {
+    RpcError::new(ErrorKind::Internal, Executed::Maybe, "the attempts of the call have no result: report this bug")
+}
