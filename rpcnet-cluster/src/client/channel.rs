@@ -219,7 +219,7 @@ impl ClusterChannel {
     async fn call_encoded(&self, name: &str, message: Bytes, idempotent: bool) -> Result<Bytes, RpcError> {
         let answer = async {
             let call = UnaryCall::raw(name, self.properties().default_timeout(), idempotent);
-            let route = ClusterRoute::new(self, name, AnyCall::Unary(&call))?;
+            let route = || ClusterRoute::new(self, name, AnyCall::Unary(&call));
             make_call(route, &call, &mut Raw(message)).await?.into_result()
         };
         answer.await.map_err(|error| error.in_call(name.to_owned()))
@@ -233,6 +233,7 @@ impl ClusterChannel {
         &self.inner.handle.shared
     }
 
+    #[inline]
     pub(super) fn group(&self) -> Result<&Arc<Group>, RpcError> {
         let unusable =
             |error: &FilterError| RpcError::of_channel(ErrorKind::Configuration, Executed::No, error.to_string());
@@ -297,6 +298,7 @@ impl ClusterChannel {
     }
 
     /// Returns the hedging state of the method, if this call may be hedged.
+    #[inline]
     pub(super) fn hedging(&self, call: AnyCall<'_>, now: Time) -> Option<Arc<Hedging>> {
         match call {
             AnyCall::Unary(call) if call.is_idempotent() => {
@@ -315,10 +317,7 @@ impl RawChannel for ClusterChannel {
     }
 
     fn unary<'a>(&'a self, call: &'a UnaryCall, request: AnyRequest<'a>) -> Pending<'a, Response> {
-        match ClusterRoute::new(self, call.method(), AnyCall::Unary(call)) {
-            Ok(route) => make_call(route, call, request),
-            Err(error) => Box::pin(ready(Err(error))),
-        }
+        make_call(move || ClusterRoute::new(self, call.method(), AnyCall::Unary(call)), call, request)
     }
 
     fn streaming<'a>(&'a self, call: &'a mut StreamingCall, first: Option<&'a [u8]>) -> Pending<'a, Halves> {

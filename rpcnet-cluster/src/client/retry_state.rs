@@ -30,11 +30,6 @@ impl RetryState {
         &self.tried
     }
 
-    /// Returns whether the call has neither begun an attempt nor skipped a worker.
-    pub(super) fn is_new(&self) -> bool {
-        self.begun == 0 && self.is_clean()
-    }
-
     /// Records the start of an attempt, and returns its number.
     pub(super) fn begin(&mut self, worker: &Worker) -> u32 {
         self.begun += 1;

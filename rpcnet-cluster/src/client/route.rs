@@ -234,12 +234,10 @@ impl<'a> Route for ClusterRoute<'a> {
     }
 
     #[inline]
-    fn try_pick(&mut self) -> Option<Choice<Attempt<'a>>> {
-        let (AnyCall::Unary(_), NextWorker::Unknown, true) = (self.call, &self.next, self.state.is_new()) else {
-            return None;
-        };
+    fn try_pick(&mut self) -> Option<(Arc<Connection>, Attempt<'a>)> {
         let picked = self.channel.pick(self)?;
-        Some(self.choose(picked, Admission::IfFree, Role::Alone))
+        let Choice { connection, attempt, .. } = self.choose(picked, Admission::IfFree, Role::Alone);
+        Some((connection, attempt))
     }
 
     fn pick<'p>(
@@ -274,7 +272,9 @@ impl<'a> Route for ClusterRoute<'a> {
 
     #[inline]
     fn on_sent(&mut self, attempt: &mut Attempt<'a>) -> Option<Box<dyn StreamObserver>> {
-        self.next = NextWorker::Unknown;
+        if !matches!(self.next, NextWorker::Unknown) {
+            self.next = NextWorker::Unknown;
+        }
         if let (Some(hedge), Role::Beside) = (&mut self.hedge, attempt.tracker.role) {
             hedge.on_second_attempt(attempt.unsent_hedge.take());
         }

@@ -126,6 +126,7 @@ impl<'a> Tracker<'a> {
     }
 
     /// Records the outcome, unless the attempt has one.
+    #[inline]
     pub(super) fn end(
         &mut self,
         now: Time,

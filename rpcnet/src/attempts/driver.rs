@@ -12,9 +12,9 @@ use std::{
 use futures::{FutureExt, future::BoxFuture};
 
 use super::{
-    CallAttempts, Choice, Delivery, Failure, Route, Running,
+    CallAttempts, Choice, Delivery, Failure, Route, Running, Timing,
     machine::Next,
-    request::{Answer, Request, Sent},
+    request::{Answer, Request, Sent, free_permit, poll_unless_late},
 };
 use crate::{
     ErrorKind, Executed, RpcError,
@@ -24,16 +24,51 @@ use crate::{
     session::calling::Connection,
 };
 
-/// Makes a unary call on `route`.
+/// Makes a unary call on the route that `route` returns.
+///
+/// Most calls end with their first attempt, and need no wait before it. That attempt is therefore made in front of the
+/// loop, whose future is large. This saves 3% of the instructions of a small call, and 4% of a cluster's.
 #[doc(hidden)]
-pub fn make_call<'a>(
-    mut route: impl Route + 'a,
+pub fn make_call<'a, R: Route + 'a>(
+    route: impl FnOnce() -> Result<R, RpcError> + Send + 'a,
     call: &'a UnaryCall,
     message: AnyRequest<'a>,
 ) -> Pending<'a, Response> {
     Box::pin(async move {
-        let mut attempts = CallAttempts::new(route.attempts_max(), call.is_idempotent());
-        match drive(&mut route, &mut Request::Unary(call, message), &mut attempts, Vec::new()).await {
+        let route = &mut route()?;
+        let connection;
+        let first = 'first: {
+            let Some((picked, mut attempt)) = route.try_pick() else { break 'first First::Unmade };
+            connection = picked;
+            let connection = &connection;
+            let Some(permit) = free_permit(connection, call) else {
+                route.on_busy(attempt, connection);
+                break 'first First::Unmade;
+            };
+            let Timing { now, late_at } = route.begin(&mut attempt);
+            let (delivery, result) = match connection.send(permit, call, message, now, late_at).await {
+                Ok(mut response) => {
+                    route.on_sent(&mut attempt);
+                    match poll_fn(|cx| poll_unless_late(&mut response, call, connection, late_at, cx)).await {
+                        Some(Ok(response)) if response.is_ok() => {
+                            route.on_success(attempt);
+                            return Ok(response);
+                        }
+                        Some(result) => (Delivery::Sent, result.map(Answer::Response)),
+                        None => {
+                            break 'first First::Late(vec![Racing {
+                                sent: Sent::Unary(response, late_at),
+                                connection,
+                                attempt,
+                            }]);
+                        }
+                    }
+                }
+                Err(error) => (Delivery::Unsent, Err(error)),
+            };
+            First::Ended(Box::new(Ended { connection, attempt, delivery, result }))
+        };
+        match Box::pin(drive_after(first, route, Request::Unary(call, message))).await {
             Some(Ok(Answer::Response(response))) => Ok(response),
             Some(Err(error)) => Err(error),
             Some(Ok(Answer::Stream(_))) | None => Err(without_answer()),
@@ -49,8 +84,7 @@ pub fn start_stream<'a>(
     first: Option<&'a [u8]>,
 ) -> Pending<'a, Halves> {
     Box::pin(async move {
-        let mut attempts = CallAttempts::new(route.attempts_max(), call.is_repeatable());
-        match drive(&mut route, &mut Request::Streaming(call, first), &mut attempts, Vec::new()).await {
+        match drive_after(First::Unmade, &mut route, Request::Streaming(call, first)).await {
             Some(Ok(Answer::Stream(halves))) => Ok(*halves),
             Some(Err(error)) => Err(error),
             Some(Ok(Answer::Response(_))) | None => Err(without_answer()),
@@ -76,6 +110,39 @@ struct Ended<'c, A> {
     result: Result<Answer, RpcError>,
 }
 
+/// The state of a call's first attempt when the loop takes over.
+enum First<'c, A> {
+    Unmade,
+    Late(Vec<Racing<'c, A>>),
+    Ended(Box<Ended<'c, A>>),
+}
+
+/// Continues a call after its `first` attempt, until it has its outcome.
+async fn drive_after<'a: 'c, 'c, R: Route>(
+    first: First<'c, R::Attempt>,
+    route: &mut R,
+    mut request: Request<'a>,
+) -> Option<Outcome> {
+    let attempts = &mut CallAttempts::new(route.attempts_max(), request.call().is_repeatable());
+    let outcome = match first {
+        First::Unmade => None,
+        First::Late(racing) => {
+            attempts.on_sent();
+            drive_nested(route, &mut request, attempts, racing).await
+        }
+        First::Ended(ended) => {
+            if ended.delivery == Delivery::Sent {
+                attempts.on_sent();
+            }
+            settle(route, request.call(), attempts, *ended)
+        }
+    };
+    match outcome {
+        None => drive(route, &mut request, attempts, Vec::new()).await,
+        outcome => outcome,
+    }
+}
+
 /// Makes attempts until the call has its outcome.
 ///
 /// An attempt borrows its connection from this function. So the function calls itself to continue beside that attempt,
@@ -91,16 +158,11 @@ async fn drive<'a: 'e, 'e, R: Route>(
     'attempts: while !(is_nested && racing.is_empty()) {
         let connection;
         let ended = 'attempt: {
-            let choice = match route.try_pick() {
-                Some(choice) => choice,
-                None => match Box::pin(pick(route, request, attempts, &mut racing)).await {
-                    Continue(Ok(choice)) => choice,
-                    Continue(Err(error)) if attempts.on_no_connection(&error) == Next::Wait => continue 'attempts,
-                    Continue(Err(error)) => {
-                        return Some(Err(call.timeline().explain(attempts.final_error(error), None)));
-                    }
-                    Break(ended) => break 'attempt ended,
-                },
+            let choice = match pick(route, request, attempts, &mut racing).await {
+                Continue(Ok(choice)) => choice,
+                Continue(Err(error)) if attempts.on_no_connection(&error) == Next::Wait => continue 'attempts,
+                Continue(Err(error)) => return Some(Err(call.timeline().explain(attempts.final_error(error), None))),
+                Break(ended) => break 'attempt ended,
             };
             let (admission, mut attempt);
             Choice { connection, admission, attempt } = choice;
@@ -119,7 +181,7 @@ async fn drive<'a: 'e, 'e, R: Route>(
             };
             attempts.on_sent();
             if racing.is_empty()
-                && let Some(result) = poll_fn(|cx| sent.poll_unless_late(call, connection.health(), cx)).await
+                && let Some(result) = poll_fn(|cx| sent.poll_unless_late(call, connection, cx)).await
             {
                 break 'attempt Ended { connection, attempt, delivery: Delivery::Sent, result };
             }
@@ -168,7 +230,6 @@ async fn pick<'c, R: Route>(
 }
 
 /// Waits for `work`, unless one of the `racing` attempts ends first.
-#[inline]
 fn race<'c, A, F: Future + Unpin>(
     racing: &mut Vec<Racing<'c, A>>,
     mut work: F,
@@ -185,7 +246,6 @@ fn race<'c, A, F: Future + Unpin>(
 }
 
 /// Reports the end of an attempt. Returns the outcome of the call, unless that continues.
-#[inline]
 fn settle<R: Route>(
     route: &mut R,
     call: AnyCall<'_>,

@@ -13,7 +13,7 @@ use crate::{
     call::Response,
     channel::{Halves, Pending, streaming::await_start},
     outgoing::{AnyCall, AnyRequest, StreamingCall, UnaryCall},
-    session::calling::{Connection, ConnectionHealth, ResponseFuture},
+    session::calling::{CallPermit, Connection, ResponseFuture},
     sys::runtime::Instant,
 };
 
@@ -74,8 +74,7 @@ impl<'a> Request<'a> {
         };
         let permit = match &mut admission {
             Admission::Reserved(reserved) => reserved.take_for_call(connection),
-            _ if connection.has_slots_for(call.method_id) => None,
-            _ => connection.try_acquire(),
+            _ => free_permit(connection, call),
         };
         let Some(permit) = permit else { return Ok(None) };
         let timing = route.begin(attempt);
@@ -119,23 +118,44 @@ impl Sent<'_> {
     }
 
     /// Polls the only attempt of a call. Returns `None` once the route should consider another one beside it.
-    ///
-    /// A lane wakes its callers for that, because a timer for each small call would cost as much as the rest of it.
-    /// Other attempts of a repeatable call leave the waiting to the route from their start.
-    #[inline]
     pub(super) fn poll_unless_late(
         &mut self,
         call: AnyCall<'_>,
-        health: &ConnectionHealth,
+        connection: &Connection,
         cx: &mut task::Context<'_>,
     ) -> Poll<Option<Result<Answer, RpcError>>> {
-        match self {
-            _ if !call.is_repeatable() => self.poll(cx).map(Some),
-            Self::Unary(response, late_at) if response.is_on_lane() => {
-                let response = response.poll_unless_late(health, call.method_id(), *late_at, cx);
+        match (self, call) {
+            (Self::Unary(response, late_at), AnyCall::Unary(call)) => {
+                let response = poll_unless_late(response, call, connection, *late_at, cx);
                 response.map(|response| Some(response?.map(Answer::Response)))
             }
-            _ => Poll::Ready(None),
+            _ if call.is_repeatable() => Poll::Ready(None),
+            (sent, _) => sent.poll(cx).map(Some),
         }
+    }
+}
+
+/// Returns a permit for `call` if `connection` has a free one, and the call needs no slot.
+#[inline]
+pub(super) fn free_permit<'c>(connection: &'c Connection, call: &UnaryCall) -> Option<CallPermit<'c>> {
+    if connection.has_slots_for(call.method_id) { None } else { connection.try_acquire() }
+}
+
+/// Like [`Sent::poll_unless_late`], for a unary call.
+///
+/// A lane wakes its callers for that, because a timer for each small call would cost as much as the rest of it. Other
+/// attempts of an idempotent call leave the waiting to the route from their start.
+#[inline]
+pub(super) fn poll_unless_late(
+    response: &mut ResponseFuture<'_>,
+    call: &UnaryCall,
+    connection: &Connection,
+    late_at: Option<Instant>,
+    cx: &mut task::Context<'_>,
+) -> Poll<Option<Result<Response, RpcError>>> {
+    match call.is_idempotent() {
+        false => response.poll_unpin(cx).map(Some),
+        true if response.is_on_lane() => response.poll_unless_late(connection.health(), call.method_id, late_at, cx),
+        true => Poll::Ready(None),
     }
 }

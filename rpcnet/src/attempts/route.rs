@@ -20,8 +20,8 @@ pub trait Route: Send {
     /// Returns the number of attempts that count, after which the call is not retried.
     fn attempts_max(&self) -> u32;
 
-    /// Returns a connection for the first attempt if that needs no wait, which saves the allocation of [`Route::pick`].
-    fn try_pick(&mut self) -> Option<Choice<Self::Attempt>>;
+    /// Returns a connection for the first attempt of a unary call, if that needs no wait.
+    fn try_pick(&mut self) -> Option<(Arc<Connection>, Self::Attempt)>;
 
     /// Waits for a connection. Beside `running` attempts, it also waits until another one is due, and is cancelled if
     /// one of them ends.

@@ -19,7 +19,7 @@ impl RawChannel for Client {
     }
 
     fn unary<'a>(&'a self, call: &'a UnaryCall, request: AnyRequest<'a>) -> Pending<'a, Response> {
-        make_call(ServerRoute::new(&self.shared.managed, AnyCall::Unary(call)), call, request)
+        make_call(move || Ok(ServerRoute::new(&self.shared.managed, AnyCall::Unary(call))), call, request)
     }
 
     fn streaming<'a>(&'a self, call: &'a mut StreamingCall, first: Option<&'a [u8]>) -> Pending<'a, Halves> {

@@ -35,8 +35,6 @@ pub(super) struct ServerRoute<'a> {
 }
 
 enum Stage {
-    /// The call has not asked for a connection yet.
-    New,
     /// The call has got the current connection without a wait.
     Undelayed,
     /// This connection has had no free permit.
@@ -47,7 +45,7 @@ enum Stage {
 impl<'a> ServerRoute<'a> {
     #[inline]
     pub(super) fn new(managed: &'a ManagedConnection, call: AnyCall<'a>) -> Self {
-        Self { managed, call, stage: Stage::New, failed_on: Weak::new(), owner: None }
+        Self { managed, call, stage: Stage::Delayed, failed_on: Weak::new(), owner: None }
     }
 
     /// Waits for a connection of the call's owner, and for a permit if it had none free.
@@ -132,11 +130,10 @@ impl Route for ServerRoute<'_> {
     }
 
     #[inline]
-    fn try_pick(&mut self) -> Option<Choice<()>> {
-        let (Stage::New, AnyCall::Unary(_)) = (&self.stage, self.call) else { return None };
+    fn try_pick(&mut self) -> Option<(Arc<Connection>, ())> {
         let connection = self.managed.current()?;
         self.stage = Stage::Undelayed;
-        Some(Choice { connection, admission: Admission::IfFree, attempt: () })
+        Some((connection, ()))
     }
 
     fn pick<'p>(
