@@ -76,11 +76,12 @@ impl Ports {
         for addr in config.settings().listeners.addrs() {
             let is_only_port = matches!(addr, crate::config::ListenAddr::Tls) && self.sockets.is_empty();
             let port = if is_only_port { config.settings().bind_addr } else { self.addr };
-            let listener = super::tcp::bind(&config.settings().listeners, &addr, port, inherited)?;
-            if is_only_port {
-                self.addr = crate::sys::sockets::ip_addr(&listener.socket).unwrap_or(port);
+            for listener in super::tcp::bind(&config.settings().listeners, &addr, port, inherited)? {
+                if is_only_port {
+                    self.addr = crate::sys::sockets::ip_addr(&listener.socket).unwrap_or(port);
+                }
+                self.listeners.push(listener);
             }
-            self.listeners.push(listener);
         }
         if let Some(shared) = &mut self.shared {
             shared.add_listeners(&self.listeners)?;

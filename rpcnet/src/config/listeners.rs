@@ -19,8 +19,8 @@ pub(crate) struct Listeners {
     is_tcp_only: bool,
     unix_socket: Option<PathBuf>,
     pub(crate) unix_socket_mode: Option<u32>,
-    given_unix: Option<GivenListener>,
-    given_tcp: Option<GivenListener>,
+    given_unix: Vec<GivenListener>,
+    given_tcp: Vec<GivenListener>,
     #[cfg(feature = "websocket")]
     pub(super) web_draft: super::web::WebDraft,
     /// The validated form of `web_draft`.
@@ -45,29 +45,29 @@ impl Listeners {
     }
 
     pub(crate) fn has_quic(&self) -> bool {
-        self.has_tls() && !self.is_tcp_only && self.given_tcp.is_none()
+        self.has_tls() && !self.is_tcp_only && self.given_tcp.is_empty()
     }
 
-    pub(super) fn given_tcp_addr(&self) -> Option<SocketAddr> {
-        self.given_tcp.as_ref()?.lock().as_ref()?.local_addr().ok()?.as_socket()
+    pub(super) fn given_tcp_addrs(&self) -> impl Iterator<Item = SocketAddr> {
+        self.given_tcp.iter().filter_map(|given| given.lock().as_ref()?.local_addr().ok()?.as_socket())
     }
 
-    /// Returns the listener that replaces `addr`, if the program has passed one.
-    pub(crate) fn given(&self, addr: &ListenAddr) -> Option<&GivenListener> {
+    /// Returns the listeners that the program has passed to replace `addr`.
+    pub(crate) fn given(&self, addr: &ListenAddr) -> &[GivenListener] {
         match addr {
-            ListenAddr::Tls => self.given_tcp.as_ref(),
-            ListenAddr::Unix(_) => self.given_unix.as_ref(),
-            ListenAddr::WebSocket(_) => None,
+            ListenAddr::Tls => &self.given_tcp,
+            ListenAddr::Unix(_) => &self.given_unix,
+            ListenAddr::WebSocket(_) => &[],
         }
     }
 
     pub(crate) fn addrs(&self) -> impl Iterator<Item = ListenAddr> {
         let addrs = [
-            (self.has_tcp_fallback || self.is_tcp_only || self.given_tcp.is_some()).then_some(ListenAddr::Tls),
+            (self.has_tcp_fallback || self.is_tcp_only || !self.given_tcp.is_empty()).then_some(ListenAddr::Tls),
             #[cfg(feature = "websocket")]
             self.web.plaintext_addr.map(ListenAddr::WebSocket),
             // This comes last, so that no file is created if a port is in use.
-            self.unix_socket.clone().or(self.given_unix.as_ref().map(|_| PathBuf::new())).map(ListenAddr::Unix),
+            self.unix_socket.clone().or(self.given_unix.first().map(|_| PathBuf::new())).map(ListenAddr::Unix),
         ];
         addrs.into_iter().flatten()
     }
@@ -115,8 +115,9 @@ impl ServerConfigBuilder {
         /// caller's [identity](crate::Context::peer_identity) is its user id, such
         /// as `uid:1000`, for `allow` and [`with_allowed_clients`](Self::with_allowed_clients).
         ///
-        /// The file remains when the server stops. The next server replaces it, unless a process still listens on it,
-        /// and keeps its owner, group and permissions. For a server without a certificate, start with
+        /// The file remains when the server stops. The next server replaces it, and keeps its owner, group and
+        /// permissions. It fails to start while another server listens there and does not drain. For a server without a
+        /// certificate, start with
         /// [`without_tls`](crate::ServerConfig::without_tls).
         ///
         /// ```no_run
@@ -135,25 +136,32 @@ impl ServerConfigBuilder {
         ///
         /// A client needs the permission to write. The mode applies before any client can connect.
         pub fn with_unix_socket_mode(mode: u32) => listeners.unix_socket_mode = Some(mode);
+    }
 
-        /// Serves TLS on a TCP socket that listens already, such as one from systemd's socket activation. Requires the
-        /// feature `tcp`.
-        ///
-        /// The server binds no port itself, and has no QUIC, as with [`with_tcp_only`](Self::with_tcp_only). Only one
-        /// server can start with this configuration.
-        pub fn with_tcp_listener(listener: std::net::TcpListener)
-            => listeners.given_tcp = Some(Arc::new(Mutex::new(Some(listener.into()))));
+    /// Serves TLS on a TCP socket that listens already, such as one from systemd's socket activation. Requires the
+    /// feature `tcp`.
+    ///
+    /// The server binds no port itself, and has no QUIC, as with [`with_tcp_only`](Self::with_tcp_only). Each call adds a
+    /// socket, and the last one is the server's address. Only one server can start with this configuration.
+    ///
+    /// A server that drains accepts nothing more, so new connections wait for the next process that gets the socket.
+    #[cfg(feature = "tcp")]
+    pub fn with_tcp_listener(mut self, listener: std::net::TcpListener) -> Self {
+        self.listeners.given_tcp.push(Arc::new(Mutex::new(Some(listener.into()))));
+        self
     }
 
     /// Serves on a Unix socket that listens already, such as one from systemd's socket activation, which the crate
     /// `listenfd` returns. Requires the feature `tcp`.
     ///
-    /// It replaces [`with_unix_socket`](Self::with_unix_socket) and its mode, and the server does not touch its file. Only
-    /// one server can start with this configuration.
+    /// It replaces [`with_unix_socket`](Self::with_unix_socket) and its mode, and the server does not touch its file. Each
+    /// call adds a socket. Only one server can start with this configuration.
+    ///
+    /// A server that drains accepts nothing more, so new connections wait for the next process that gets the socket.
     #[cfg(all(feature = "tcp", unix))]
     pub fn with_unix_listener(mut self, listener: std::os::unix::net::UnixListener) -> Self {
         let socket = std::os::fd::OwnedFd::from(listener).into();
-        self.listeners.given_unix = Some(Arc::new(Mutex::new(Some(socket))));
+        self.listeners.given_unix.push(Arc::new(Mutex::new(Some(socket))));
         self
     }
 
@@ -177,7 +185,7 @@ impl ServerConfigBuilder {
             let needs_tls = [
                 ("with_tcp_fallback", self.listeners.has_tcp_fallback),
                 ("with_tcp_only", self.listeners.is_tcp_only),
-                ("with_tcp_listener", self.listeners.given_tcp.is_some()),
+                ("with_tcp_listener", !self.listeners.given_tcp.is_empty()),
                 ("with_bind_addr", self.bind_addr.parsed() != super::IpAndPort::loopback().parsed()),
                 ("with_cert_and_key", self.identity.is_some()),
                 ("with_client_ca_cert", !self.trusted.is_empty()),

@@ -572,10 +572,11 @@ impl ServerConfigBuilder {
     }
 
     fn validate(mut self) -> Result<ServerConfig, ConfigError> {
-        let bind_addr = self.listeners.given_tcp_addr().map_or_else(|| self.bind_addr.check(), Ok)?;
-        if self.development && !is_loopback(bind_addr.ip()) {
+        let bind_addr = self.listeners.given_tcp_addrs().last().map_or_else(|| self.bind_addr.check(), Ok)?;
+        let public = self.listeners.given_tcp_addrs().chain([bind_addr]).find(|addr| !is_loopback(addr.ip()));
+        if let Some(public) = public.filter(|_| self.development) {
             let reason = format!(
-                "{bind_addr} is reachable from other machines, which `ServerConfig::development()` does not allow: bind \
+                "{public} is reachable from other machines, which `ServerConfig::development()` does not allow: bind \
                  to 127.0.0.1 or [::1], or use `ServerConfig::builder()` with a certificate from `rpcnet cert`"
             );
             return Err(ConfigError::setting("with_bind_addr", reason));

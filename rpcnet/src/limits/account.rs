@@ -211,9 +211,11 @@ impl Accounts {
 
     /// Returns whether a peer may open another connection. If not, counts and logs the refusal.
     pub(crate) fn admits_connection(&self, key: PeerKey, addr: SocketAddr) -> bool {
-        if self.life.is_draining() {
-            return false;
-        }
+        !self.life.is_draining() && self.has_room_for_connection(key, addr)
+    }
+
+    /// Like [`Self::admits_connection`], but also during a drain.
+    pub(crate) fn has_room_for_connection(&self, key: PeerKey, addr: SocketAddr) -> bool {
         let all = self.total(Resource::Connections);
         let own = self.connections_of(key);
         let usage = LimitUsage { server: all + 1, connection: 0, peer: own + 1 };

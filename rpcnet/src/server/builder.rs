@@ -105,6 +105,7 @@ impl ServerBuilder {
             open_entrances: Default::default(),
             local_sessions: LocalSessions::new(),
             gateways: Default::default(),
+            arrivals: Default::default(),
             #[cfg(feature = "websocket")]
             upgrade_hook: self.upgrade_hook,
             host: Arc::new(host),

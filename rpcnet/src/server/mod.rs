@@ -65,6 +65,8 @@ pub(crate) struct ServerShared {
     local_sessions: channel::LocalSessions,
     /// The number of gateways that shut down with the server and have not finished.
     pub(crate) gateways: AtomicUsize,
+    /// The number of listeners and accepted connections for which a drain waits, although they have no session yet.
+    arrivals: AtomicUsize,
     peers: peers::Peers,
     open_entrances: parking_lot::Mutex<open_entrances::OpenEntrances>,
     /// The hook of the server's own listeners.

@@ -116,7 +116,8 @@ impl Server {
     /// Cancel safe.
     pub async fn wait_for_in_flight(&self) {
         let life = self.shared.life();
-        life.wait_for(|| self.calls_in_flight() == 0 && (!life.is_draining() || life.connections() == 0)).await;
+        let has_no_clients = || self.shared.arrivals.load(Ordering::SeqCst) == 0 && life.connections() == 0;
+        life.wait_for(|| self.calls_in_flight() == 0 && (!life.is_draining() || has_no_clients())).await;
     }
 
     /// Stops the server without waiting for handlers, which are dropped at their next await. The port is free when this

@@ -1,6 +1,11 @@
 //! Admits and serves the connections of the stream carrier.
 
-use std::{io, net::SocketAddr, sync::Arc};
+use std::{
+    io,
+    net::SocketAddr,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use tokio::{
     io::{AsyncBufReadExt, AsyncRead, AsyncWrite},
@@ -100,13 +105,39 @@ pub(super) struct AdmittedClient {
     /// The request of a WebSocket, if the server requires a login.
     pub(super) request: Option<Arc<HttpRequest>>,
     counted: CountedConnection,
+    arrival: Option<Arrival>,
+}
+
+/// Keeps a drain from completing. A client whose connection was accepted cannot return to the backlog, so it must get
+/// the hello and the go-away, after which it connects to the successor.
+struct Arrival(Arc<ServerShared>);
+
+impl Arrival {
+    fn begin(shared: &Arc<ServerShared>) -> Self {
+        shared.arrivals.fetch_add(1, Ordering::SeqCst);
+        Self(Arc::clone(shared))
+    }
+}
+
+impl Drop for Arrival {
+    fn drop(&mut self) {
+        self.0.arrivals.fetch_sub(1, Ordering::SeqCst);
+        self.0.life().notify_ended();
+    }
+}
+
+fn admits(shared: &ServerShared, peer: &RemoteEnd) -> bool {
+    match peer.is_owed_service {
+        true => shared.host.accounts.has_room_for_connection(peer.key, peer.addr),
+        false => shared.host.accounts.admits_connection(peer.key, peer.addr),
+    }
 }
 
 impl AdmittedClient {
     /// Admits a client that has completed a TLS handshake with this server.
     pub(super) fn new(shared: &Arc<ServerShared>, peer: RemoteEnd) -> Result<Self, RpcError> {
         let accounts = &shared.host.accounts;
-        if !accounts.admits_connection(peer.key, peer.addr) {
+        if !admits(shared, &peer) {
             return Err(match shared.life().is_draining() {
                 true => {
                     RpcError::new(ErrorKind::Draining, Executed::No, "connection refused: the server is shutting down")
@@ -115,7 +146,8 @@ impl AdmittedClient {
             });
         }
         let counted = accounts.count_connection(peer.key);
-        Ok(Self { shared: Arc::clone(shared), peer, identity: None, login: None, request: None, counted })
+        let arrival = peer.is_owed_service.then(|| Arrival::begin(shared));
+        Ok(Self { shared: Arc::clone(shared), peer, identity: None, login: None, request: None, counted, arrival })
     }
 
     pub(super) fn without_tls(
@@ -137,7 +169,7 @@ impl AdmittedClient {
 
     /// Serves the connection until either end closes it. Must run on an IO runtime.
     pub(super) async fn serve(self, socket: Socket) {
-        let Self { shared, peer, identity, login, request, counted } = self;
+        let Self { shared, peer, identity, login, request, counted, arrival } = self;
         let addr = peer.addr;
         let accounts = Arc::clone(&shared.host.accounts);
         let settings = &shared.config.settings().connection;
@@ -153,7 +185,11 @@ impl AdmittedClient {
         });
         // The session is polled for each call. In this task, the futures of the handshakes would surround it.
         let mut session_task = JoinSet::new();
-        session_task.spawn(connection::serve(connected, identity, login, request, Arc::clone(&shared)));
+        let server = Arc::clone(&shared);
+        session_task.spawn(async move {
+            let _arrival = arrival;
+            connection::serve(connected, identity, login, request, server).await;
+        });
         let time_is_up = async {
             shared.life().stopped().await;
             sleep(stop_grace(shared.life())).await;
@@ -179,12 +215,20 @@ impl AdmittedClient {
 }
 
 /// Accepts connections until the server stops, or another process has taken over the socket. A server that drains
-/// only answers health checks.
-pub(super) async fn accept(listener: Listener, shared: Arc<ServerShared>) {
+/// leaves the socket to its successor if it may have one, and otherwise only answers health checks.
+pub(super) fn accept(listener: Listener, shared: Arc<ServerShared>) -> impl Future<Output = ()> {
+    let arrival = listener.has_successor(&shared.config.settings().listeners).then(|| Arrival::begin(&shared));
+    async move {
+        accept_until_end(listener, &shared, arrival.is_some()).await;
+        drop(arrival);
+    }
+}
+
+async fn accept_until_end(listener: Listener, shared: &Arc<ServerShared>, has_successor: bool) {
     let accept = async {
         loop {
             match listener.accept().await {
-                Ok((accepted, peer)) => assign(&shared, accepted, peer),
+                Ok((accepted, peer)) => assign(shared, accepted, RemoteEnd { is_owed_service: has_successor, ..peer }),
                 // The client has given up already.
                 Err(error)
                     if matches!(error.kind(), io::ErrorKind::ConnectionAborted | io::ErrorKind::NotConnected) => {}
@@ -205,6 +249,7 @@ pub(super) async fn accept(listener: Listener, shared: Arc<ServerShared>) {
     tokio::select! {
         biased;
         () = shared.life().stopped() => {}
+        () = shared.life().draining(), if has_successor => {}
         _ = handed_over.wait_for(|is_handed_over| *is_handed_over) => {}
         () = accept => {}
     }
@@ -220,13 +265,21 @@ fn assign(shared: &Arc<ServerShared>, accepted: Accepted, peer: RemoteEnd) {
             // A full server is alive, and must not be restarted by its liveness probe.
             #[cfg(feature = "websocket")]
             let answers_checks = answers_checks || !uses_tls && shared.config.settings().listeners.web.is_for_probes;
-            if (answers_checks || accounts.admits_connection(peer.key, peer.addr))
+            if (answers_checks || admits(shared, &peer))
                 && let Some(slot) = accounts.admit_handshake(peer.key, peer.addr)
             {
                 let server = Arc::clone(shared);
+                let arrival = peer.is_owed_service.then(|| Arrival::begin(shared));
                 shared.io_runtimes.spawn(async move {
-                    let established = slot.in_turns(Box::pin(establish(&server, stream, uses_tls, peer))).await;
-                    drop(slot);
+                    let overdue = async {
+                        server.life().draining().await;
+                        sleep(LAST_HANDSHAKE_TIME).await;
+                    };
+                    let established = tokio::select! {
+                        established = slot.in_turns(Box::pin(establish(&server, stream, uses_tls, peer))) => established,
+                        () = overdue, if arrival.is_some() => None,
+                    };
+                    drop((slot, arrival));
                     if let Some((client, socket)) = established {
                         client.serve(socket).await;
                     }
@@ -305,6 +358,9 @@ async fn in_time<T>(
         () = shared.life().stopped() => Ok(None),
     }
 }
+
+/// How long a drain waits for the handshake of a connection that was accepted before it.
+const LAST_HANDSHAKE_TIME: Duration = Duration::from_secs(1);
 
 /// The starts of the versions 1 and 2 of the PROXY protocol.
 const PROXY_HEADERS: [&[u8]; 2] = [b"PROXY ", b"\r\n\r\n\0\r\nQUIT\n"];

@@ -3,7 +3,13 @@
 use std::net::TcpListener;
 
 use bytes::Bytes;
-use rpcnet::{Client, ClientConfig, Context, ErrorKind, Identity, PeerIdentity, RpcError, Server, ServerConfig};
+use futures::future::join_all;
+use rpcnet::{
+    Client, ClientConfig, Context, ErrorKind, Identity, PeerIdentity, RpcError, Server, ServerConfig, Target,
+};
+use tokio::sync::Semaphore;
+
+use crate::common::TEST_TIMEOUT;
 
 /// Starts a server whose method `who` describes its caller.
 async fn serve(config: ServerConfig, describe: fn(&PeerIdentity) -> Bytes) -> Result<Server, RpcError> {
@@ -11,6 +17,54 @@ async fn serve(config: ServerConfig, describe: fn(&PeerIdentity) -> Bytes) -> Re
         Ok(Context::current().and_then(|call| call.peer_identity().map(describe)).unwrap_or_default())
     };
     Server::builder(config).register("who", who).start().await
+}
+
+/// Restarts a server many times while commands connect, call and exit. `config` passes the same socket each time.
+async fn check_restarts(config: impl Fn() -> ServerConfig, target: Target, client_config: ClientConfig) {
+    const RESTARTS: usize = 20;
+    const COMMANDS: usize = 4;
+    let completed = Semaphore::new(0);
+    let commands = join_all((0..COMMANDS).map(|_| async {
+        loop {
+            let client = Client::connect(target.clone(), client_config.clone()).await.expect("a connection");
+            client.call("who", "").await.expect("a response");
+            completed.add_permits(1);
+        }
+    }));
+    let restarts = async {
+        for _ in 0..RESTARTS {
+            let server = serve(config(), |_| Bytes::new()).await.expect("a server");
+            completed.forget_permits(usize::MAX);
+            completed.acquire().await.expect("it is open").forget();
+            server.shutdown(TEST_TIMEOUT).await;
+        }
+    };
+    tokio::select! {
+        _ = commands => {}
+        () = restarts => {}
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_command_fails_while_a_daemon_restarts_on_a_given_tcp_listener() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let target = format!("tcp://{}", listener.local_addr().expect("an address")).into();
+    let config = || ServerConfig::development().with_tcp_listener(listener.try_clone().expect("a copy"));
+    let client_config = ClientConfig::development().build().expect("valid");
+    check_restarts(|| config().build().expect("valid"), target, client_config).await;
+}
+
+#[tokio::test]
+async fn server_accepts_on_each_given_listener() {
+    let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
+    let addrs = listeners.each_ref().map(|listener| listener.local_addr().expect("an address"));
+    let config = listeners.into_iter().fold(ServerConfig::development(), |config, it| config.with_tcp_listener(it));
+    let server = serve(config.build().expect("valid"), |_| Bytes::new()).await.expect("a server");
+    assert_eq!(server.local_addr(), addrs[1]);
+    for addr in addrs {
+        let client = Client::connect(format!("tcp://{addr}"), ClientConfig::development().build().expect("valid"));
+        client.await.expect("a connection").call("who", "").await.expect("a response");
+    }
 }
 
 #[tokio::test]
@@ -59,8 +113,6 @@ mod unix {
         os::unix::{fs::MetadataExt, net::UnixListener},
     };
 
-    use rpcnet::Target;
-
     use super::*;
 
     fn ids(caller: &PeerIdentity) -> Bytes {
@@ -84,6 +136,56 @@ mod unix {
         let expected = format!("{:?}", [Some(folder.uid()), Some(folder.gid()), Some(std::process::id())]);
         assert_eq!(client.call("who", "").await.expect("a response"), expected);
         assert_eq!(fs::metadata(&path).expect("a file").ino(), file.ino());
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn no_command_fails_while_a_daemon_restarts_on_a_given_listener() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("socket");
+        let listener = UnixListener::bind(&path).expect("a socket");
+        let config = || ServerConfig::without_tls().with_unix_listener(listener.try_clone().expect("a copy"));
+        let client_config = ClientConfig::without_tls().build().expect("valid");
+        check_restarts(|| config().build().expect("valid"), Target::unix(&path), client_config).await;
+    }
+
+    #[tokio::test]
+    async fn successor_takes_the_path_of_a_daemon_that_drains() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("socket");
+        let config = || ServerConfig::without_tls().with_unix_socket(&path).build().expect("valid");
+        let old = serve(config(), |_| "old".into()).await.expect("a server");
+        let error = serve(config(), ids).await.expect_err("the path is taken");
+        assert!(error.to_string().contains("another server listens there"), "{error}");
+
+        old.start_draining();
+        old.wait_for_in_flight().await;
+        let _new = serve(config(), |_| "new".into()).await.expect("a successor");
+        old.shutdown_now().await;
+        let client = Client::connect(Target::unix(&path), ClientConfig::without_tls().build().expect("valid")).await;
+        assert_eq!(client.expect("a connection").call("who", "").await.expect("a response"), "new");
+    }
+
+    #[test]
+    fn one_of_the_daemons_that_start_together_gets_the_socket() {
+        const DAEMONS: usize = 4;
+        const PATHS: usize = 200;
+        let folder = tempfile::tempdir().expect("a folder");
+        let paths = Vec::from_iter((0..PATHS).map(|number| folder.path().join(number.to_string())));
+        // Every other path has the file of an earlier daemon.
+        paths.iter().step_by(2).for_each(|path| drop(UnixListener::bind(path).expect("a socket")));
+        let (runtime, together) =
+            (tokio::runtime::Runtime::new().expect("a runtime"), std::sync::Barrier::new(DAEMONS));
+        for path in &paths {
+            let start = || {
+                let config = ServerConfig::without_tls().with_unix_socket(path).build().expect("valid");
+                together.wait();
+                runtime.block_on(serve(config, ids)).ok()
+            };
+            let servers = std::thread::scope(|scope| {
+                [(); DAEMONS].map(|()| scope.spawn(start)).map(|daemon| daemon.join().expect("no panic"))
+            });
+            assert_eq!(servers.iter().flatten().count(), 1);
+        }
     }
 
     #[tokio::test]

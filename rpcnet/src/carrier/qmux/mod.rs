@@ -63,11 +63,22 @@ pub(crate) struct RemoteEnd {
     pub(crate) is_local: bool,
     /// The verified certificate chain, if this end has made a TLS handshake.
     pub(crate) certificates: Vec<Vec<u8>>,
+    /// Whether a server has taken the connection from a socket that its successor would have served.
+    #[cfg(tcp)]
+    pub(crate) is_owed_service: bool,
 }
 
 impl RemoteEnd {
     pub(crate) fn new(carrier: Carrier, addr: SocketAddr) -> Self {
-        Self { carrier, addr, key: addr.into(), is_local: carrier == Carrier::Unix, certificates: Vec::new() }
+        Self {
+            carrier,
+            addr,
+            key: addr.into(),
+            is_local: carrier == Carrier::Unix,
+            certificates: Vec::new(),
+            #[cfg(tcp)]
+            is_owed_service: false,
+        }
     }
 }
 

@@ -14,21 +14,21 @@ use crate::{
     target::{NO_ADDR, PeerKey},
 };
 
-/// Listens on `addr`, unless a given or an inherited socket does so already. `port` is the address of the server's QUIC
+/// Listens on `addr`, unless given sockets or an inherited one do so already. `port` is the address of the server's QUIC
 /// port.
 pub(crate) fn bind(
     settings: &Listeners,
     addr: &ListenAddr,
     port: SocketAddr,
     inherited: &mut Vec<ListeningSocket>,
-) -> Result<ListeningSocket, RpcError> {
+) -> Result<Vec<ListeningSocket>, RpcError> {
     let (kind, ip_addr) = match addr {
         ListenAddr::Tls => (TLS, port),
         ListenAddr::WebSocket(addr) => (WEBSOCKET, *addr),
         ListenAddr::Unix(_) => (UNIX, NO_ADDR),
     };
-    if let Some(given) = settings.given(addr) {
-        return Ok(ListeningSocket { kind, socket: take(given)? });
+    if let given @ [_, ..] = settings.given(addr) {
+        return given.iter().map(|given| Ok(ListeningSocket { kind, socket: take(given)? })).collect();
     }
     let is_same = |socket: &Socket| match addr {
         ListenAddr::Unix(path) => unix::is_bound_to(socket, path),
@@ -46,7 +46,7 @@ pub(crate) fn bind(
         (_, Some(old)) => Ok(old),
         (_, None) => sockets::listen(ip_addr).map_err(|error| not_bound(format_args!("{ip_addr} (TCP)"), error)),
     };
-    Ok(ListeningSocket { kind, socket: socket? })
+    Ok(vec![ListeningSocket { kind, socket: socket? }])
 }
 
 fn take(given: &GivenListener) -> Result<Socket, RpcError> {
@@ -75,6 +75,14 @@ impl Listener {
             UNIX => Self::Unix(unix::Listener::new(socket)?),
             _ => Self::Tcp { listener: TcpListener::from_std(socket.into())?, uses_tls: kind == TLS },
         })
+    }
+
+    /// Returns whether the next process may get this socket or its path, once the server drains.
+    pub(crate) fn has_successor(&self, settings: &Listeners) -> bool {
+        match self {
+            Self::Tcp { uses_tls, .. } => *uses_tls && !settings.given(&ListenAddr::Tls).is_empty(),
+            Self::Unix(_) => true,
+        }
     }
 
     /// Waits for the next connection. Cancel safe.
