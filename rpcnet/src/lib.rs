@@ -122,7 +122,7 @@ pub mod metrics;
 #[cfg(not(browser))]
 pub mod monitoring;
 mod outgoing;
-#[cfg(all(feature = "plugin", not(browser)))]
+#[cfg(plugin)]
 mod plugin;
 pub mod prelude;
 mod proto;
@@ -385,6 +385,8 @@ pub mod transport {
     #[cfg(websocket)]
     pub use crate::server::{UpgradeHook, UpgradeRequest, WebSocketService};
     pub use crate::target::Carrier;
+    #[cfg(plugin)]
+    pub use crate::target::PluginProcess;
     #[cfg(not(browser))]
     pub use crate::{
         certificates::Pem,

@@ -1,11 +1,18 @@
 //! A daemon on a Unix socket, and the command that calls it.
 
-use std::error::Error;
+use std::{error::Error, time::Duration};
 
 use listenfd::ListenFd;
 use rpcnet::{ClientConfig, Context, HandlerError, Server, ServerConfig, Target};
+use tokio::{
+    signal::unix::{SignalKind, signal},
+    time::sleep,
+};
 
 use crate::plugin::{self, ShoutingClient};
+
+const IDLE_TIME: Duration = Duration::from_secs(600);
+const DRAIN_TIME: Duration = Duration::from_secs(25);
 
 #[rpcnet::service]
 pub trait Announcements {
@@ -31,10 +38,29 @@ pub async fn serve(socket: &str) -> Result<(), Box<dyn Error>> {
         Some(listener) => ServerConfig::without_tls().with_unix_listener(listener),
         None => ServerConfig::without_tls().with_unix_socket(socket).with_unix_socket_mode(0o660),
     };
-    let daemon = Daemon { plugin: plugin::start().await? };
-    let server = Server::builder(config.build()?).service(AnnouncementsServer::new(daemon)).start().await?;
-    server.stopped().await;
+    let mut terminate = signal(SignalKind::terminate())?;
+    let plugin = plugin::start().await?;
+    let daemon = AnnouncementsServer::new(Daemon { plugin: ShoutingClient::new(plugin.clone()) });
+    let server = Server::builder(config.build()?).service(daemon).start().await?;
+    tokio::select! {
+        _ = terminate.recv() => {}
+        () = idle(&server) => {}
+    }
+    server.shutdown(DRAIN_TIME).await;
+    plugin.close().await;
     Ok(())
+}
+
+/// Returns once no client is connected, and no request has arrived for [`IDLE_TIME`].
+async fn idle(server: &Server) {
+    let monitor = server.monitor();
+    loop {
+        let before = monitor.total_request_bytes();
+        sleep(IDLE_TIME).await;
+        if monitor.total_request_bytes() == before && monitor.load().connections == 0 {
+            return;
+        }
+    }
 }
 
 pub async fn ask(socket: &str, text: &str) -> Result<String, Box<dyn Error>> {

@@ -18,7 +18,7 @@ use std::{env, error::Error};
 async fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = env::args().skip(1).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        [] => println!("{}", plugin::start().await?.shout("Hello".into()).await?),
+        [] => println!("{}", plugin::ShoutingClient::new(plugin::start().await?).shout("Hello".into()).await?),
         ["plugin"] => plugin::serve().await?,
         #[cfg(unix)]
         ["daemon", socket] => daemon::serve(socket).await?,

@@ -2,7 +2,7 @@
 
 use std::{env, error::Error, process::Command};
 
-use rpcnet::{ClientConfig, Server, ServerConfig, Target};
+use rpcnet::{Client, ClientConfig, Server, ServerConfig, Target};
 
 #[rpcnet::service]
 pub trait Shouting {
@@ -14,17 +14,17 @@ struct Capitals;
 
 impl Shouting for Capitals {
     async fn shout(&self, text: String) -> String {
-        // The standard output carries the calls.
-        eprintln!("plugin: shouting {} bytes", text.len());
+        // This goes to the standard error.
+        println!("plugin: shouting {} bytes", text.len());
         format!("{}!", text.to_uppercase())
     }
 }
 
 /// Runs in the host.
-pub async fn start() -> Result<ShoutingClient, Box<dyn Error>> {
+pub async fn start() -> Result<Client, Box<dyn Error>> {
     let mut command = Command::new(env::current_exe()?);
     command.arg("plugin");
-    Ok(ShoutingClient::connect(Target::plugin(command), ClientConfig::without_tls().build()?).await?)
+    Ok(Client::connect(Target::plugin(command), ClientConfig::without_tls().build()?).await?)
 }
 
 /// Runs in the plugin, until the host goes away.

@@ -79,7 +79,13 @@ impl Client {
         let managed = Arc::new(ManagedConnection::new((carrier.peer_addr(), carrier.carrier()), WhileDown::Try));
         let server_address = Some(carrier.peer_addr().ip().to_string().into());
         let properties = Properties { server_address, ..Properties::new(limits) };
-        let shared = Shared { managed, properties, upkeep: Upkeep::Reverse(load) };
+        let shared = Shared {
+            managed,
+            properties,
+            upkeep: Upkeep::Reverse(load),
+            #[cfg(plugin)]
+            process: None,
+        };
         Self { shared: Arc::new(shared) }
     }
 

@@ -106,6 +106,8 @@ pub(crate) struct Shared {
     managed: Arc<ManagedConnection>,
     properties: Properties,
     upkeep: Upkeep,
+    #[cfg(plugin)]
+    process: Option<crate::target::ProcessSlot>,
 }
 
 impl CallsBack for Context {
@@ -181,7 +183,7 @@ impl Client {
     /// # }
     /// ```
     pub fn connect_lazy(target: impl Into<Target>, config: ClientConfig) -> Result<Self, RpcError> {
-        let target = target.into();
+        let target = target.into().for_new_client();
         target.check()?;
         Ok(Self::start(target, config, None, ATTEMPTS, FirstConnection::OnDemand))
     }
@@ -200,6 +202,7 @@ impl Client {
         config: ClientConfig,
         host: Option<Arc<dyn Offer>>,
     ) -> Result<Self, RpcError> {
+        let target = target.for_new_client();
         if !config.wait_for_ready() {
             let offered = Services::config(host.as_deref(), &config);
             let first =
@@ -245,9 +248,17 @@ impl Client {
                 ..Properties::of(&config)
             };
             let services = host.map(|host| Services { host, client: Weak::<Shared>::clone(client) });
+            #[cfg(plugin)]
+            let process = target.process_slot();
             let task = ReconnectTask::new(Arc::clone(&managed), target, config, services, attempts);
             let upkeep = Upkeep::Reconnect(spawn(task.run(first)).abort_handle());
-            Shared { managed, properties, upkeep }
+            Shared {
+                managed,
+                properties,
+                upkeep,
+                #[cfg(plugin)]
+                process,
+            }
         });
         Self { shared }
     }
@@ -316,8 +327,8 @@ impl Client {
     /// fail immediately with [`ErrorKind::Connection`](crate::ErrorKind::Connection) and
     /// [`Executed::No`](crate::Executed::No).
     ///
-    /// When this method returns, the close frame has been sent, so the process can exit. Closing a client again has no
-    /// effect.
+    /// When this method returns, the close frame has been sent, and a plugin has exited or was killed after its
+    /// grace period. So the process can exit. Closing a client again has no effect.
     ///
     /// # Cancel safety
     ///
@@ -329,6 +340,18 @@ impl Client {
         self.shared.close(reason.clone());
         let limit = self.default_timeout();
         join_all(connections.into_iter().map(|connection| connection.close_gracefully(limit, &reason))).await;
+        #[cfg(plugin)]
+        if let Some(process) = self.plugin() {
+            process.wait().await;
+        }
+    }
+
+    /// Returns the process of the [plugin](Target::plugin) that this client has started. Requires the feature `plugin`.
+    ///
+    /// In a handler of the host, `Context::current()?.caller()?.plugin()` is the plugin that has made the call.
+    #[cfg(plugin)]
+    pub fn plugin(&self) -> Option<crate::target::PluginProcess> {
+        self.shared.process.as_ref()?.0.lock().clone()
     }
 
     /// Replaces the connection, so that the server's [login](crate::ServerBuilder::authenticate) decides again. Calls

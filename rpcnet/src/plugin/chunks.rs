@@ -1,11 +1,9 @@
 //! The format of a plugin's output. Does no IO.
 //!
-//! A chunk is a mark, the length of its data in two bytes, the data, and the mark again. Text between two chunks fails
-//! at the first mark. Text that another thread or process has written into a chunk displaces the second one.
+//! A chunk is a mark, the length of its data in two bytes, the data, and the mark again. Text between two chunks lacks
+//! the first mark. Text that another thread or process has written into a chunk displaces the second one.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-
-use crate::input::peer_text::printable;
 
 /// No UTF-8 text contains its first byte.
 const MARK: &[u8] = b"\xffrpc";
@@ -22,23 +20,31 @@ pub(super) fn wrap(data: &[u8]) -> Vec<u8> {
     chunk
 }
 
-/// Removes the first chunk from `output`, and returns its data. Returns `None` if the chunk is incomplete.
-///
-/// # Errors
-///
-/// Returns the other text that the plugin has printed, quoted and escaped.
-pub(super) fn unwrap(output: &mut BytesMut) -> Result<Option<Bytes>, String> {
-    if !MARK.starts_with(&output[..output.len().min(MARK.len())]) {
-        let end = output.windows(MARK.len()).position(|bytes| bytes == MARK).unwrap_or(output.len());
-        return Err(format!("`{}`", printable(&String::from_utf8_lossy(&output[..end]))));
+/// A part of a plugin's output.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Part {
+    /// The data of a chunk. A chunk without any announces that the plugin exits within its grace period.
+    Data(Bytes),
+    /// Output between two chunks.
+    Text(Bytes),
+}
+
+/// Text was written into a chunk. It cannot be told from the message around it, which may be secret.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct TextInChunk;
+
+/// Removes the first part from `output`. Returns `None` if that is incomplete.
+pub(super) fn unwrap(output: &mut BytesMut) -> Result<Option<Part>, TextInChunk> {
+    let may_start_chunk = |at: &usize| MARK.iter().zip(&output[*at..]).all(|(mark, byte)| mark == byte);
+    if let text @ 1.. = (0..output.len()).find(may_start_chunk).unwrap_or(output.len()) {
+        return Ok(Some(Part::Text(output.split_to(text).freeze())));
     }
     let Some(mut length) = output.get(MARK.len()..HEAD_BYTES) else { return Ok(None) };
     let end = HEAD_BYTES + usize::from(length.get_u16());
     match output.get(end..end + MARK.len()) {
         None => Ok(None),
-        Some(MARK) => Ok(Some(output.split_to(end + MARK.len()).freeze().slice(HEAD_BYTES..end))),
-        // The text cannot be told from the message around it, which may be secret.
-        Some(_) => Err("text in the middle of a message".to_owned()),
+        Some(MARK) => Ok(Some(Part::Data(output.split_to(end + MARK.len()).freeze().slice(HEAD_BYTES..end)))),
+        Some(_) => Err(TextInChunk),
     }
 }
 
@@ -46,17 +52,20 @@ pub(super) fn unwrap(output: &mut BytesMut) -> Result<Option<Bytes>, String> {
 mod tests {
     use super::*;
 
-    /// Returns the data of `output`, which arrives in parts of `step` bytes.
-    fn read(output: &[u8], step: usize) -> Result<Vec<u8>, String> {
+    /// Returns the data and the text of `output`, which arrives in parts of `step` bytes.
+    fn read(output: &[u8], step: usize) -> Result<(Vec<u8>, Vec<u8>), TextInChunk> {
         let mut buffer = BytesMut::new();
-        let mut data = Vec::new();
-        for part in output.chunks(step) {
-            buffer.extend(part);
-            while let Some(chunk) = unwrap(&mut buffer)? {
-                data.extend(chunk);
+        let (mut data, mut text) = (Vec::new(), Vec::new());
+        for bytes in output.chunks(step) {
+            buffer.extend(bytes);
+            while let Some(part) = unwrap(&mut buffer)? {
+                match part {
+                    Part::Data(bytes) => data.extend(bytes),
+                    Part::Text(bytes) => text.extend(bytes),
+                }
             }
         }
-        Ok(data)
+        Ok((data, text))
     }
 
     #[test]
@@ -69,15 +78,17 @@ mod tests {
         let parts = [b"first".to_vec(), MARK.to_vec(), vec![7; DATA_BYTES_MAX]];
         let output: Vec<u8> = parts.iter().flat_map(|data| wrap(data)).collect();
         for step in [1, 3, 4096, output.len()] {
-            assert_eq!(read(&output, step), Ok(parts.concat()));
+            assert_eq!(read(&output, step), Ok((parts.concat(), Vec::new())));
         }
     }
 
     #[test]
-    fn text_between_chunks_is_shown() {
-        for (text, shown) in [("compiling\n", r"`compiling\n`"), ("\n", r"`\n`"), ("\x1b[1mä", r"`\u{1b}[1mä`")] {
-            let output = [wrap(b"first"), text.into(), wrap(b"secret")].concat();
-            assert_eq!(read(&output, output.len()), Err(shown.to_owned()));
+    fn text_between_chunks_is_separated_from_the_data() {
+        for text in [&b"compiling\n"[..], b"\n", "\x1b[1mä".as_bytes(), b"\xff\xfe\xffr"] {
+            let output = [text, &wrap(b"first"), text, &wrap(b"second")].concat();
+            for step in [1, output.len()] {
+                assert_eq!(read(&output, step), Ok((b"firstsecond".to_vec(), text.repeat(2))));
+            }
         }
     }
 
@@ -86,7 +97,7 @@ mod tests {
         let chunk = wrap(b"secret");
         for at in HEAD_BYTES..chunk.len() {
             let output = [&chunk[..at], b"ok\n", &chunk[at..]].concat();
-            assert_eq!(read(&output, 1), Err("text in the middle of a message".to_owned()));
+            assert_eq!(read(&output, 1), Err(TextInChunk));
         }
     }
 }

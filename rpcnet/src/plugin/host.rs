@@ -1,11 +1,11 @@
 //! Starts a plugin, and turns its pipes and its end into a byte stream.
 
 use std::{
-    future::ready,
-    io,
+    future::{pending, ready},
+    io::{self, Write},
     path::Path,
     pin::Pin,
-    process::Stdio,
+    process::{ExitStatus, Stdio},
     task::{Context, Poll},
     time::Duration,
 };
@@ -15,13 +15,20 @@ use futures::stream::try_unfold;
 use parking_lot::Mutex;
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite},
-    process::{Child, ChildStdin, ChildStdout, Command},
+    process::{ChildStdin, ChildStdout, Command},
     time::{sleep, timeout},
 };
 use tokio_util::io::StreamReader;
 
-use super::{EXIT_TIME, chunks};
-use crate::{Target, target::StreamKind};
+use super::{
+    DEFAULT_GRACE_PERIOD, EXIT_TIME, GRACE_VARIABLE,
+    chunks::{self, Part, TextInChunk},
+};
+use crate::{
+    Target,
+    outgoing::TIMEOUT_MAX,
+    target::{PluginProcess, ProcessSlot, StreamKind},
+};
 
 impl Target {
     /// Creates the target of a plugin: a program that calls [`Server::serve_stdio`](crate::Server::serve_stdio). Requires
@@ -32,8 +39,9 @@ impl Target {
     /// [`Server::connect`](crate::Server::connect), the plugin can call its host, too.
     ///
     /// When the plugin exits, its calls fail with the exit status, and the client is closed. Connect again to start
-    /// another process. When the client is closed or dropped, the plugin has one or two seconds to exit, and is then
-    /// killed. It is killed at once when the client's runtime ends.
+    /// another process. When the client is closed or dropped, or the host ends, the plugin has a *grace period* of 5 s
+    /// to exit, and is then ended. [`Client::close`](crate::Client::close) waits for that.
+    /// [`Client::plugin`](crate::Client::plugin) returns the process.
     ///
     /// ```no_run
     /// # #[rpcnet::service]
@@ -48,28 +56,46 @@ impl Target {
     /// ```
     #[doc(alias = "spawn", alias = "child", alias = "stdio")]
     pub fn plugin(command: impl Into<Command>) -> Self {
+        Self::plugin_with_grace_period(command, DEFAULT_GRACE_PERIOD)
+    }
+
+    /// Creates a target like [`Target::plugin`], whose plugin has the time `grace` to exit. Requires the feature
+    /// `plugin`.
+    pub fn plugin_with_grace_period(command: impl Into<Command>, grace: Duration) -> Self {
+        let grace = grace.min(TIMEOUT_MAX);
         let mut command = command.into();
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
-        // The arguments may contain secrets.
-        let name = Path::new(command.as_std().get_program()).display().to_string();
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(false);
+        command.env(GRACE_VARIABLE, grace.as_millis().to_string());
+        let name = program_of(&command);
         let command = Mutex::new(command);
-        Self::of_kind(StreamKind::Plugin, name, move || ready(start(&mut command.lock())))
+        Self::of_kind(StreamKind::Plugin, name, move |slot| ready(start(&mut command.lock(), grace, slot)))
     }
 }
 
-/// Starts a plugin. Dropping the stream kills it.
-fn start(command: &mut Command) -> io::Result<impl AsyncRead + AsyncWrite + use<>> {
+/// Leaves out the arguments, which may contain secrets.
+fn program_of(command: &Command) -> String {
+    Path::new(command.as_std().get_program()).display().to_string()
+}
+
+/// Starts a plugin, and puts it into `slot`. Shutting the stream down or dropping it starts the grace period.
+fn start(
+    command: &mut Command,
+    grace: Duration,
+    slot: &ProcessSlot,
+) -> io::Result<impl AsyncRead + AsyncWrite + use<>> {
     let not_started = |error: io::Error| io::Error::new(error.kind(), format!("cannot start the plugin: {error}"));
     let mut child = command.spawn().map_err(not_started)?;
-    let input = Input(child.stdin.take());
-    let stdout = child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
-    let output = Output { child, stdout, buffer: BytesMut::new() };
+    let (stdin, stdout) = (child.stdin.take(), child.stdout.take());
+    let process = PluginProcess::supervise(child, program_of(command), grace);
+    *slot.0.lock() = Some(process.clone());
+    let input = Input { stdin, process: process.clone() };
+    let output = Output { process, stdout: stdout.ok_or(io::ErrorKind::BrokenPipe)?, buffer: BytesMut::new() };
     let data = try_unfold(output, async |mut output| io::Result::Ok(Some((output.next().await?, output))));
     Ok(tokio::io::join(StreamReader::new(data), input))
 }
 
 struct Output {
-    child: Child,
+    process: PluginProcess,
     stdout: ChildStdout,
     buffer: BytesMut,
 }
@@ -78,11 +104,13 @@ impl Output {
     /// Returns the next data, or the reason why there will be none.
     async fn next(&mut self) -> io::Result<Bytes> {
         loop {
-            if let Some(data) = chunks::unwrap(&mut self.buffer).map_err(stray_output)? {
-                return Ok(data);
-            }
-            if self.read().await? == 0 {
-                return Err(self.explain_end().await);
+            match chunks::unwrap(&mut self.buffer).map_err(text_in_message)? {
+                Some(Part::Data(data)) if data.is_empty() => self.process.set_ends_itself(),
+                Some(Part::Data(data)) => return Ok(data),
+                // The plugin has printed before `serve_stdio`, or cannot redirect its output.
+                Some(Part::Text(text)) => drop(io::stderr().write_all(&text)),
+                None if self.read().await? == 0 => return Err(self.explain_end().await),
+                None => {}
             }
         }
     }
@@ -91,46 +119,76 @@ impl Output {
     async fn read(&mut self) -> io::Result<usize> {
         self.buffer.reserve(chunks::DATA_BYTES_MAX);
         let exited = async {
-            self.child.wait().await?;
+            // Ctrl-C ends a shell script, while the plugin that it has started continues.
+            if self.process.wait().await.is_some_and(is_by_ctrl_c) {
+                pending::<()>().await;
+            }
             sleep(LAST_OUTPUT_TIME).await;
-            Ok(0)
         };
         tokio::select! {
             biased;
             read = self.stdout.read_buf(&mut self.buffer) => read,
-            exited = exited => exited,
+            () = exited => Ok(0),
         }
     }
 
     async fn explain_end(&mut self) -> io::Error {
-        match timeout(EXIT_TIME, self.child.wait()).await {
-            Ok(Ok(status)) => io::Error::other(format!("the plugin has ended ({status})")),
-            Ok(Err(error)) => io::Error::other(format!("the plugin has ended with an unknown status: {error}")),
+        match timeout(EXIT_TIME, self.process.wait()).await {
+            Ok(Some(status)) => io::Error::other(format!("the plugin has ended ({status})")),
+            Ok(None) => io::Error::other("the plugin has ended with an unknown status"),
             Err(_) => io::Error::other("the plugin has closed its standard output"),
         }
     }
 }
 
-fn stray_output(text: String) -> io::Error {
-    let advice = "print and log to standard error, because its standard output carries the calls";
-    io::Error::other(format!("the plugin has printed {text}: {advice}"))
+#[cfg(unix)]
+fn is_by_ctrl_c(status: ExitStatus) -> bool {
+    use std::os::unix::process::ExitStatusExt;
+
+    status.signal() == Some(tokio::signal::unix::SignalKind::interrupt().as_raw_value())
+}
+
+#[cfg(not(unix))]
+fn is_by_ctrl_c(_: ExitStatus) -> bool {
+    false
+}
+
+fn text_in_message(_: TextInChunk) -> io::Error {
+    let advice = "its standard output carries the calls; redirect the output of the programs that it starts";
+    io::Error::other(format!("the plugin has printed text in the middle of a message: {advice}"))
 }
 
 /// The standard input of a plugin. Shutting it down closes the pipe, which a `ChildStdin` does only when it is dropped.
-struct Input(Option<ChildStdin>);
+struct Input {
+    stdin: Option<ChildStdin>,
+    process: PluginProcess,
+}
+
+impl Input {
+    fn close(&mut self) {
+        self.stdin = None;
+        self.process.release();
+    }
+}
+
+impl Drop for Input {
+    fn drop(&mut self) {
+        self.close();
+    }
+}
 
 impl AsyncWrite for Input {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let stdin = self.0.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
+        let stdin = self.stdin.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
         Pin::new(stdin).poll_write(cx, bytes)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.0.as_mut().map_or(Poll::Ready(Ok(())), |stdin| Pin::new(stdin).poll_flush(cx))
+        self.stdin.as_mut().map_or(Poll::Ready(Ok(())), |stdin| Pin::new(stdin).poll_flush(cx))
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.as_mut().poll_flush(cx).map_ok(|()| self.0 = None)
+        self.as_mut().poll_flush(cx).map_ok(|()| self.close())
     }
 }
 

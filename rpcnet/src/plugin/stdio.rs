@@ -4,20 +4,27 @@
 //! plugin could not exit after an error or a panic.
 
 use std::{
+    env,
     io::{self, IsTerminal, Read, Write},
+    process,
     sync::atomic::{AtomicBool, Ordering},
     thread,
+    time::Duration,
 };
 
+use bytes::Bytes;
+use futures::channel::mpsc::{UnboundedSender, unbounded};
 use tokio::{
-    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
+    io::{AsyncRead, AsyncReadExt},
     runtime::Handle,
     sync::oneshot,
 };
+use tokio_util::io::StreamReader;
 
 use super::{
-    EXIT_TIME,
+    DEFAULT_GRACE_PERIOD, EXIT_TIME, GRACE_VARIABLE,
     chunks::{self, DATA_BYTES_MAX},
+    descriptors,
 };
 use crate::{ErrorKind, Executed, RpcError, Server, sys::Latch};
 
@@ -25,8 +32,16 @@ impl Server {
     /// Serves the host that has started this program as a [plugin](crate::Target::plugin), until the host closes the
     /// connection or exits. Requires the feature `plugin`.
     ///
-    /// The standard input and output carry the calls. Print and log to standard error: any other output ends the
-    /// connection, with an error at the host that shows it.
+    /// From this call on, the host decides when the plugin ends:
+    ///
+    /// - The plugin survives Ctrl-C, so that its host can let calls finish.
+    /// - Once the host has closed the connection or has ended, the plugin has its
+    ///   [grace period](crate::Target::plugin_with_grace_period), for example to save its state. Then the process exits
+    ///   with the status 1, whatever it is doing.
+    ///
+    /// The calls take over the pipes of the standard input and output. On Linux and macOS, the plugin and the programs
+    /// that it starts from now on read an empty input, and print to the standard error. On Windows, the plugin can print,
+    /// but must give other programs an input and an output of their own.
     ///
     /// ```no_run
     /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -40,7 +55,7 @@ impl Server {
     /// # Errors
     ///
     /// - [`ErrorKind::Configuration`] if the standard input is a terminal, or the program has called this before.
-    /// - [`ErrorKind::Io`] if a thread cannot be started.
+    /// - [`ErrorKind::Io`] if a thread cannot be started, or the process has too many open files.
     /// - The errors of [`Server::serve_stream`].
     ///
     /// # Cancel safety
@@ -50,15 +65,18 @@ impl Server {
         claim_stdio().map_err(|reason| {
             RpcError::new(ErrorKind::Configuration, Executed::No, format!("cannot serve on stdio: {reason}"))
         })?;
-        let (served, pipes) = tokio::io::duplex(DATA_BYTES_MAX);
-        self.serve_local_stream(served, None)?;
-        let (from_server, to_server) = tokio::io::split(pipes);
+        // The host's credit bounds this queue. The thread must not wait for a server that blocks, or it would miss the
+        // end of the host.
+        let (to_server, from_host) = unbounded();
+        let (to_host, from_server) = tokio::io::duplex(DATA_BYTES_MAX);
+        self.serve_local_stream(tokio::io::join(StreamReader::new(from_host), to_host), None)?;
+        let (input, output) = descriptors::take().map_err(|error| not_served("cannot take the pipes", &error))?;
         let (writing, has_written) = oneshot::channel::<()>();
         let server_dropped = self.dropped();
-        spawn("rpcnet-stdin", move |runtime| read_stdin(to_server, &runtime))?;
+        spawn("rpcnet-stdin", move |_| follow_host(input, to_server))?;
         spawn("rpcnet-stdout", move |runtime| {
             // The host is gone if this fails.
-            let _ = write_stdout(from_server, &server_dropped, &runtime);
+            let _ = write_chunks(from_server, output, &server_dropped, &runtime);
             drop(writing);
         })?;
         let _ = has_written.await;
@@ -80,26 +98,58 @@ fn claim_stdio() -> Result<(), &'static str> {
 fn spawn(name: &str, run: impl FnOnce(Handle) + Send + 'static) -> Result<(), RpcError> {
     let runtime = Handle::current();
     let spawned = thread::Builder::new().name(name.to_owned()).spawn(move || run(runtime));
-    spawned.map(drop).map_err(|error| {
-        RpcError::new(ErrorKind::Io, Executed::No, format!("cannot start a thread: {error}")).with_io_kind(error.kind())
-    })
+    spawned.map(drop).map_err(|error| not_served("cannot start a thread", &error))
 }
 
-/// Passes the standard input on, until either side ends.
-fn read_stdin(mut server: impl AsyncWrite + Unpin, runtime: &Handle) {
+fn not_served(step: &str, error: &io::Error) -> RpcError {
+    RpcError::new(ErrorKind::Io, Executed::No, format!("{step}: {error}")).with_io_kind(error.kind())
+}
+
+/// Passes the host's bytes on. Ends the process if it outlasts the host's stream by the grace period.
+fn follow_host(mut input: impl Read, server: UnboundedSender<io::Result<Bytes>>) {
     let mut buffer = vec![0; DATA_BYTES_MAX];
+    // A program whose input is empty has no host, and keeps its own life.
+    let mut hosted = None;
     loop {
-        match io::stdin().read(&mut buffer) {
+        match input.read(&mut buffer) {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Ok(length @ 1..) if runtime.block_on(server.write_all(&buffer[..length])).is_ok() => {}
+            Ok(length @ 1..) => {
+                hosted.get_or_insert_with(survive_ctrl_c);
+                let _ = server.unbounded_send(Ok(Bytes::copy_from_slice(&buffer[..length])));
+            }
             _ => break,
         }
     }
-    let _ = runtime.block_on(server.shutdown());
+    drop(server);
+    if hosted.is_some() {
+        let told = env::var(GRACE_VARIABLE).ok().and_then(|millis| millis.parse().ok());
+        thread::sleep(told.map_or(DEFAULT_GRACE_PERIOD, Duration::from_millis));
+        process::exit(1);
+    }
+}
+
+/// Handles Ctrl-C while the result lives. A process group of its own would also keep the signal away, but then `ssh` or
+/// `sudo` in the plugin could not ask for a password.
+fn survive_ctrl_c() -> io::Result<impl Sized> {
+    // The program's runtime may lack the driver for signals, or may have ended.
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
+    let _entered = runtime.enter();
+    #[cfg(unix)]
+    return tokio::signal::unix::signal(tokio::signal::unix::SignalKind::interrupt());
+    #[cfg(windows)]
+    return tokio::signal::windows::ctrl_c();
 }
 
 /// Writes the server's output, until it has closed the connection.
-fn write_stdout(mut server: impl AsyncRead + Unpin, server_dropped: &Latch, runtime: &Handle) -> io::Result<()> {
+fn write_chunks(
+    mut server: impl AsyncRead + Unpin,
+    mut output: impl Write,
+    server_dropped: &Latch,
+    runtime: &Handle,
+) -> io::Result<()> {
+    let mut write = |data: &[u8]| output.write_all(&chunks::wrap(data)).and_then(|()| output.flush());
+    // This tells the host that `follow_host` runs.
+    write(&[])?;
     let mut buffer = vec![0; DATA_BYTES_MAX];
     let mut exit_time = Some(EXIT_TIME);
     while let length @ 1.. = runtime.block_on(server.read(&mut buffer))? {
@@ -107,10 +157,7 @@ fn write_stdout(mut server: impl AsyncRead + Unpin, server_dropped: &Latch, runt
             // `main` has probably failed. Its exit status tells the host more than the server's last responses.
             thread::sleep(time);
         }
-        // The lock keeps `println!` out of the chunk.
-        let mut stdout = io::stdout().lock();
-        stdout.write_all(&chunks::wrap(&buffer[..length]))?;
-        stdout.flush()?;
+        write(&buffer[..length])?;
     }
     Ok(())
 }

@@ -5,6 +5,8 @@ mod link;
 #[cfg(browser)]
 mod page;
 mod parts;
+#[cfg(plugin)]
+mod process;
 #[cfg(not(browser))]
 mod resolve;
 mod route;
@@ -18,9 +20,13 @@ use std::{
 
 pub use carrier::Carrier;
 pub(crate) use link::{Link, PeerKey};
+#[cfg(plugin)]
+pub use process::PluginProcess;
 #[cfg(test)]
 pub(crate) use resolve::TEST_HOSTS;
 pub(crate) use route::TargetRoute;
+#[cfg(plugin)]
+pub(crate) use streams::ProcessSlot;
 #[cfg(tcp)]
 pub(crate) use streams::StreamKind;
 
@@ -110,6 +116,15 @@ impl Target {
         return matches!(self.route, TargetRoute::Stream(_, StreamKind::Plugin));
         #[cfg(not(tcp))]
         return false;
+    }
+
+    /// Returns the target for a new client, which has a plugin's process of its own.
+    pub(crate) fn for_new_client(self) -> Self {
+        #[cfg(plugin)]
+        if let TargetRoute::Stream(opener, kind) = self.route {
+            return Self { route: TargetRoute::Stream(opener.without_process(), kind), ..self };
+        }
+        self
     }
 
     /// Returns an error if the target was created from invalid text.

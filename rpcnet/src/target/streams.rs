@@ -31,7 +31,7 @@ impl Target {
         F: Future<Output = io::Result<S>> + Send + 'static,
         S: AsyncRead + AsyncWrite + Send + 'static,
     {
-        Self::of_kind(StreamKind::Remote, name.into(), open)
+        Self::of_kind(StreamKind::Remote, name.into(), move |_| open())
     }
 
     /// Creates a target like [`Target::from_streams`], for streams that end when the other process does, such as pipes.
@@ -44,20 +44,31 @@ impl Target {
         F: Future<Output = io::Result<S>> + Send + 'static,
         S: AsyncRead + AsyncWrite + Send + 'static,
     {
-        Self::of_kind(StreamKind::Local, name.into(), open)
+        Self::of_kind(StreamKind::Local, name.into(), move |_| open())
     }
 
-    pub(crate) fn of_kind<F, S>(kind: StreamKind, name: String, open: impl Fn() -> F + Send + Sync + 'static) -> Self
+    pub(crate) fn of_kind<F, S>(
+        kind: StreamKind,
+        name: String,
+        open: impl Fn(&ProcessSlot) -> F + Send + Sync + 'static,
+    ) -> Self
     where
         F: Future<Output = io::Result<S>> + Send + 'static,
         S: AsyncRead + AsyncWrite + Send + 'static,
     {
-        let open = move || -> Opening {
-            let opening = open();
+        let open = move |process: &ProcessSlot| -> Opening {
+            let opening = open(process);
             Box::pin(async { Ok(Box::pin(opening.await?) as _) })
         };
-        let opener = Opener(Arc::new(AssertUnwindSafe(Box::new(open))));
+        let opener = Opener { open: Arc::new(AssertUnwindSafe(Box::new(open))), process: ProcessSlot::default() };
         Self { inner: Inner::Local(name), route: TargetRoute::Stream(opener, kind) }
+    }
+
+    /// Returns the place for the process that connecting starts, if the target has streams.
+    #[cfg(plugin)]
+    pub(crate) fn process_slot(&self) -> Option<ProcessSlot> {
+        let TargetRoute::Stream(opener, _) = &self.route else { return None };
+        Some(opener.process.clone())
     }
 }
 
@@ -68,15 +79,24 @@ pub(crate) enum StreamKind {
     Remote,
     Local,
     /// A process that each connection starts anew.
-    #[cfg_attr(not(feature = "plugin"), allow(dead_code))]
+    #[cfg_attr(not(plugin), allow(dead_code))]
     Plugin,
 }
 
 /// A function that opens byte streams. It equals only its clones.
 #[derive(Clone)]
-pub(crate) struct Opener(Arc<AssertUnwindSafe<Box<Open>>>);
+pub(crate) struct Opener {
+    open: Arc<AssertUnwindSafe<Box<Open>>>,
+    process: ProcessSlot,
+}
 
-type Open = dyn Fn() -> Opening + Send + Sync;
+/// The process that a client has started. It stays empty unless the target is a plugin.
+#[derive(Clone, Default)]
+pub(crate) struct ProcessSlot(
+    #[cfg(plugin)] pub(crate) Arc<AssertUnwindSafe<parking_lot::Mutex<Option<super::PluginProcess>>>>,
+);
+
+type Open = dyn Fn(&ProcessSlot) -> Opening + Send + Sync;
 type Opening = BoxFuture<'static, io::Result<Pin<Box<dyn ByteStream>>>>;
 
 pub(crate) trait ByteStream: AsyncRead + AsyncWrite + Send {}
@@ -85,13 +105,18 @@ impl<S: AsyncRead + AsyncWrite + Send> ByteStream for S {}
 
 impl Opener {
     pub(crate) fn call(&self) -> Opening {
-        (self.0.0)()
+        (self.open.0)(&self.process)
+    }
+
+    #[cfg(plugin)]
+    pub(super) fn without_process(self) -> Self {
+        Self { process: ProcessSlot::default(), ..self }
     }
 }
 
 impl PartialEq for Opener {
     fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0)
+        Arc::ptr_eq(&self.open, &other.open)
     }
 }
 
@@ -99,7 +124,7 @@ impl Eq for Opener {}
 
 impl Hash for Opener {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        Arc::as_ptr(&self.0).hash(state);
+        Arc::as_ptr(&self.open).hash(state);
     }
 }
 

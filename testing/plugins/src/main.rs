@@ -4,9 +4,12 @@
 //! |---|---|
 //! | `chatty` | prints a line before it serves |
 //! | `stubborn` | does not exit after its host has gone |
-//! | `host` | starts a plugin, says so, and waits |
+//! | `saving` | needs some time to exit |
+//! | `mute` | never serves |
 //! | `read` | only reads its input |
+//! | `host ENDING PROGRAM ARGUMENT...` | starts that plugin, says so, and ends as `host.rs` describes |
 
+mod host;
 mod service;
 
 use std::{
@@ -15,15 +18,26 @@ use std::{
     future::pending,
     io::{self, Write},
     process::{self, Command},
+    thread,
+    time::Duration,
 };
 
-use rpcnet::{ClientConfig, Context, Server, ServerConfig, Target};
-use service::{HostClient, Plugin, PluginClient, PluginServer};
+use rpcnet::{Context, Server, ServerConfig};
+use service::{HostClient, Plugin, PluginServer};
 use tokio::sync::Notify;
+
+/// Longer than a host takes to close its client and to return from `main`.
+const SAVING_TIME: Duration = Duration::from_millis(300);
 
 static PANIC: Notify = Notify::const_new();
 
 struct Handler;
+
+fn reader() -> Command {
+    let mut command = Command::new(env::current_exe().expect("a path"));
+    command.arg("read");
+    command
+}
 
 impl Plugin for Handler {
     async fn echo(&self, text: String) -> String {
@@ -35,19 +49,29 @@ impl Plugin for Handler {
     }
 
     async fn print(&self, text: String) {
-        io::stdout().write_all(text.as_bytes()).expect("an open pipe");
+        io::stdout().write_all(text.as_bytes()).and_then(|()| io::stdout().flush()).expect("an open pipe");
+    }
+
+    async fn log(&self, text: String) {
+        io::stderr().write_all(text.as_bytes()).expect("an open pipe");
+    }
+
+    async fn run_tool(&self) -> bool {
+        tokio::process::Command::from(reader()).status().await.expect("a process").success()
     }
 
     async fn exit(&self, code: i32, leaves_child: bool) {
         if leaves_child {
             #[expect(clippy::zombie_processes, reason = "it must outlive this process")]
-            Command::new(env::current_exe().expect("a path")).arg("read").spawn().expect("a process");
+            reader().spawn().expect("a process");
         }
         process::exit(code)
     }
 
     async fn freeze(&self) {
-        std::mem::forget(io::stdout().lock());
+        loop {
+            thread::park();
+        }
     }
 
     async fn panic_in_main(&self) {
@@ -61,8 +85,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let mode = env::args().nth(1).unwrap_or_default();
     match &*mode {
         "chatty" => println!("starting"),
-        "host" => return host().await,
-        "read" => return Ok(io::copy(&mut io::stdin(), &mut io::sink()).map(drop)?),
+        "host" => return host::run(env::args().skip(2)).await,
+        "mute" => pending().await,
+        "read" => {
+            println!("the tool has read {} bytes", io::copy(&mut io::stdin(), &mut io::sink())?);
+            return Ok(());
+        }
         _ => {}
     }
     let config = ServerConfig::without_tls().with_calls_to_clients(true).build()?;
@@ -71,16 +99,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
         served = server.serve_stdio() => served?,
         () = PANIC.notified() => panic!("as requested"),
     }
+    if mode == "saving" {
+        tokio::time::sleep(SAVING_TIME).await;
+    }
     eprintln!("the host has gone");
     if mode == "stubborn" {
         pending::<()>().await;
     }
     Ok(())
-}
-
-async fn host() -> Result<(), Box<dyn Error>> {
-    let plugin = Target::plugin(Command::new(env::current_exe()?));
-    let _plugin = PluginClient::connect(plugin, ClientConfig::without_tls().build()?).await?;
-    println!("started");
-    pending().await
 }

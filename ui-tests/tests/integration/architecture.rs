@@ -155,7 +155,7 @@ fn is_only_native(source: &Path, parent: &[String], name: &str) -> io::Result<bo
     let code = read_code(file)?;
     let Some((before, _)) = code.split_once(&format!("mod {name};")) else { return Ok(false) };
     let attributes = before.rsplit(';').next().unwrap_or_default();
-    let conditions = ["not(browser)", "cfg_attr(browser, path", "cfg(tcp)", "cfg(websocket)", "(test"];
+    let conditions = ["not(browser)", "cfg_attr(browser, path", "cfg(plugin)", "cfg(tcp)", "cfg(websocket)", "(test"];
     Ok(conditions.iter().any(|condition| attributes.contains(condition)))
 }
 

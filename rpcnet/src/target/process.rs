@@ -1,0 +1,177 @@
+//! The process of a plugin, from its start to its exit.
+
+use std::{
+    collections::VecDeque,
+    fmt,
+    future::poll_fn,
+    io,
+    pin::Pin,
+    process::ExitStatus,
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::{Poll, ready},
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use tokio::{
+    io::{AsyncRead, AsyncReadExt, ReadBuf},
+    process::{Child, ChildStderr},
+    time::sleep,
+};
+
+use crate::sys::Latch;
+
+/// The process of a [plugin](crate::Target::plugin), which [`Client::plugin`](crate::Client::plugin) returns. Requires
+/// the feature `plugin`.
+#[derive(Clone)]
+pub struct PluginProcess(Arc<Process>);
+
+struct Process {
+    id: u32,
+    program: String,
+    /// Set when the host has closed its end of the connection, which starts the grace period.
+    released: Latch,
+    /// Whether the plugin has announced that it exits within the grace period, also without its host.
+    ends_itself: AtomicBool,
+    ended: Latch,
+    status: OnceLock<ExitStatus>,
+    /// The piped standard error, until the host takes it.
+    stderr: Mutex<Option<UnreadErrors>>,
+}
+
+struct UnreadErrors {
+    pipe: ChildStderr,
+    latest: VecDeque<u8>,
+}
+
+impl PluginProcess {
+    /// Follows `child` in a task, which kills it if it outlasts its release by `grace`.
+    pub(crate) fn supervise(mut child: Child, program: String, grace: Duration) -> Self {
+        let stderr = child.stderr.take().map(|pipe| UnreadErrors { pipe, latest: VecDeque::new() });
+        let process = Arc::new(Process {
+            id: child.id().unwrap_or_default(),
+            program,
+            released: Latch::default(),
+            ends_itself: AtomicBool::new(false),
+            ended: Latch::default(),
+            status: OnceLock::new(),
+            stderr: Mutex::new(stderr),
+        });
+        tokio::spawn(Supervisor { child, process: Arc::clone(&process) }.run(grace));
+        Self(process)
+    }
+
+    /// Returns the id of the process that the host has started. For a script, that is its interpreter.
+    pub fn id(&self) -> u32 {
+        self.0.id
+    }
+
+    /// Returns the program of the plugin's command, without its arguments.
+    pub fn program(&self) -> &str {
+        &self.0.program
+    }
+
+    /// Returns the plugin's standard error if its command has `Stdio::piped()` for that. Later calls return `None`.
+    ///
+    /// Until this call, the host keeps the latest 1 MiB, with which the reader starts. Afterwards, keep reading: a plugin
+    /// blocks when the pipe is full.
+    pub fn take_stderr(&self) -> Option<impl AsyncRead + Send + Unpin + use<>> {
+        let UnreadErrors { pipe, latest } = self.0.stderr.lock().take()?;
+        Some(io::Cursor::new(Vec::from(latest)).chain(pipe))
+    }
+
+    /// Waits until the process has ended, and returns its status. Returns `None` if the status is unknown, for example
+    /// because the client's tokio runtime has ended first.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    pub async fn wait(&self) -> Option<ExitStatus> {
+        self.0.ended.wait().await;
+        self.0.status.get().copied()
+    }
+
+    /// Starts the grace period.
+    pub(crate) fn release(&self) {
+        self.0.released.set();
+    }
+
+    pub(crate) fn set_ends_itself(&self) {
+        self.0.ends_itself.store(true, Ordering::Relaxed);
+    }
+}
+
+impl fmt::Debug for PluginProcess {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PluginProcess").field("id", &self.id()).field("program", &self.program()).finish()
+    }
+}
+
+impl Process {
+    /// Empties the pipe of the standard error until it ends, or the host takes it.
+    async fn keep_errors(&self) {
+        let mut buffer = vec![0; READ_BYTES];
+        poll_fn(|cx| {
+            while let Some(UnreadErrors { pipe, latest }) = &mut *self.stderr.lock() {
+                let mut read = ReadBuf::new(&mut buffer);
+                if ready!(Pin::new(pipe).poll_read(cx, &mut read)).is_err() || read.filled().is_empty() {
+                    break;
+                }
+                latest.drain(..(latest.len() + read.filled().len()).saturating_sub(UNREAD_BYTES_MAX));
+                latest.extend(read.filled());
+            }
+            Poll::Ready(())
+        })
+        .await;
+    }
+}
+
+/// Owns the child. It is dropped early only if its tokio runtime ends.
+struct Supervisor {
+    child: Child,
+    process: Arc<Process>,
+}
+
+impl Supervisor {
+    async fn run(mut self, grace: Duration) {
+        let process = Arc::clone(&self.process);
+        tokio::join!(process.keep_errors(), self.wait(grace));
+    }
+
+    async fn wait(&mut self, grace: Duration) {
+        let Self { child, process } = self;
+        let overdue = async {
+            process.released.wait().await;
+            sleep(grace).await;
+        };
+        let status = tokio::select! {
+            status = child.wait() => status,
+            () = overdue => {
+                let advice = "make it exit after `serve_stdio`, or use `Target::plugin_with_grace_period`";
+                tracing::warn!(program = process.program, ?grace, "plugin killed after its grace period: {advice}");
+                let _ = child.start_kill();
+                child.wait().await
+            }
+        };
+        if let Ok(status) = status {
+            process.status.get_or_init(|| status);
+        }
+        process.ended.set();
+    }
+}
+
+impl Drop for Supervisor {
+    fn drop(&mut self) {
+        if !self.process.ends_itself.load(Ordering::Relaxed) {
+            // This does nothing if the process has ended.
+            let _ = self.child.start_kill();
+        }
+        self.process.ended.set();
+    }
+}
+
+const READ_BYTES: usize = 16 * 1024;
+const UNREAD_BYTES_MAX: usize = 1024 * 1024;
