@@ -19,6 +19,7 @@ from ._call import CURRENT, Context, keep_slot
 from ._places import Place, place_of
 from ._signal import Signal, wait
 from ._threads import on_thread
+from ._yielding import TimeSlice
 
 S = TypeVar("S")
 T = TypeVar("T")
@@ -240,6 +241,7 @@ class _Queue:
         return traces[0].open_batch(name, len(self._running), [trace.span for trace in traces])
 
     async def _run(self) -> None:
+        time_slice = TimeSlice()
         while self._waiting:
             time_left = next(iter(self._waiting)).starts_by - monotonic()
             if time_left > 0:
@@ -247,6 +249,8 @@ class _Queue:
             self._take_batch()
             if self._running:
                 self._deliver(await self._compute())
+            if self._waiting and time_slice.is_over():
+                await time_slice.renew()
         self._end()
 
     async def _compute(self) -> list[object]:

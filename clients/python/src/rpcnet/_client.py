@@ -21,6 +21,7 @@ from ._owner import Owner
 from ._reconnect import Reconnector
 from ._streaming import ResponseStream
 from ._target import Target
+from ._yielding import yield_if_unsent
 
 T = TypeVar("T")
 _PRIORITY_ENTRY = "rpcnet-priority"
@@ -121,8 +122,13 @@ class Client:
             raise reconnector.failure or RpcError(ErrorKind.CONNECTION, Executed.NO, message) from None
 
     async def _call(self, method: Method[T], arguments: object, options: Options, requests: Requests = ()) -> T:
-        call = Call(method, arguments, options, self.config.timeout)
-        value: T = method.decode(method.response, await self._perform(call, requests))
+        try:
+            call = Call(method, arguments, options, self.config.timeout)
+            message = await self._perform(call, requests)
+        except Exception as error:
+            await yield_if_unsent(error)
+            raise
+        value: T = method.decode(method.response, message)
         return value
 
     async def _perform(self, call: Call, requests: Requests, owner: Owner | None = None) -> bytes:

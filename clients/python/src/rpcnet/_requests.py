@@ -3,7 +3,6 @@
 import asyncio
 import threading
 from collections.abc import AsyncIterator, Callable, Iterator
-from time import monotonic
 from typing import Any, TypeVar
 
 from . import _frames as wire
@@ -11,10 +10,9 @@ from ._call import Method
 from ._errors import ErrorKind, Executed, RpcError
 from ._intake import Intake
 from ._progress import Progress
+from ._yielding import TimeSlice
 
 T_co = TypeVar("T_co", covariant=True)
-# How long a handler may take requests that have already arrived before the event loop runs.
-_TURN_TIME = 0.01
 
 
 class RequestStream(AsyncIterator[T_co], Iterator[T_co]):
@@ -36,7 +34,7 @@ class RequestStream(AsyncIterator[T_co], Iterator[T_co]):
         self._intake = intake
         self._on_blocking_read = on_blocking_read
         self._progress = progress
-        self._yield_at = monotonic() + _TURN_TIME
+        self._slice = TimeSlice()
         self._loop_thread = threading.get_ident()
         self._turn = asyncio.Lock()
         self._end: Exception | None = None
@@ -68,9 +66,8 @@ class RequestStream(AsyncIterator[T_co], Iterator[T_co]):
             if self._progress:
                 self._progress.on_read()
             # A handler that computes between its reads would otherwise hold up all other calls, and the reports.
-            if monotonic() >= self._yield_at:
-                await asyncio.sleep(0)
-                self._yield_at = monotonic() + _TURN_TIME
+            if self._slice.is_over():
+                await self._slice.renew()
         kind, message = await self._intake.read_item()
         if kind == wire.END:
             raise StopAsyncIteration

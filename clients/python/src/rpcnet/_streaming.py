@@ -20,6 +20,7 @@ from ._reconnect import Reconnector
 from ._retry import resumes_after
 from ._signal import jitter, wait
 from ._threads import call_soon
+from ._yielding import TimeSlice, yield_if_unsent
 
 T_co = TypeVar("T_co", covariant=True)
 # Some event loops round their timers to milliseconds.
@@ -50,6 +51,7 @@ class ResponseStream(AsyncIterator[T_co]):
         self._new_attempt = partial(StreamAttempt, requests=requests)
         self._resuming: asyncio.Task[None] | None = None
         self._turn = asyncio.Lock()
+        self._slice = TimeSlice()
         self._has_ended = False
         self._failure: Exception | None = None  # Why the stream is incomplete. Each further read raises it.
         self._backoff = Backoff(REPEAT_MIN, REPEAT_MAX)
@@ -91,6 +93,10 @@ class ResponseStream(AsyncIterator[T_co]):
             while (attempt := self._attempt) and not self._has_ended:
                 attempt.consumer = consumer
                 try:
+                    if self._slice.is_over():
+                        await self._slice.renew()
+                        if self._has_ended:
+                            break
                     message = await self._read(attempt)
                     if message is not None:
                         return self._decode(message)
@@ -99,7 +105,11 @@ class ResponseStream(AsyncIterator[T_co]):
                     if isinstance(error, RpcError):
                         error.executed = Executed.YES
                     raise
-        raise self._failure.with_traceback(None) if self._failure else StopAsyncIteration
+        if not self._failure:
+            raise StopAsyncIteration
+        # The reader may try again at once.
+        await asyncio.sleep(0)
+        raise self._failure.with_traceback(None)
 
     async def _start(self) -> None:
         if not self._attempt and not self._has_ended:
@@ -109,6 +119,8 @@ class ResponseStream(AsyncIterator[T_co]):
                 await self._open()
             except BaseException as error:
                 self._end(error)
+                if isinstance(error, Exception):
+                    await yield_if_unsent(error)
                 raise
 
     async def _open(self) -> None:
