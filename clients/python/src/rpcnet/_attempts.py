@@ -13,7 +13,7 @@ from . import _frames as wire
 from ._call import Call, Method, Options
 from ._connection import Connection, before_deadline
 from ._credit import FIRST_LIMIT, UNANNOUNCED_BYTES_MAX
-from ._errors import ErrorKind, Executed, RpcError, Status, Violation, expired, from_status
+from ._errors import EXITS, ErrorKind, Executed, RpcError, Status, Violation, expired, from_status
 from ._lane import Request
 from ._permits import Permits
 from ._sharing import Message
@@ -143,7 +143,7 @@ class StreamAttempt(Attempt):
         self.has_started = False
         self.consumer: Consumer = None  # The latest reader of the responses.
         self._requests = requests
-        self._failure: Exception | None = None
+        self._failure: BaseException | None = None
         self._withholds_message = _waits_for_memory(connection, call)  # Until the server's continue frame.
         self._has_response_timeout = False  # Whether `_deadline` moves while the handler of an upload reads.
         self._deadline = call.start_deadline
@@ -321,10 +321,12 @@ class StreamAttempt(Attempt):
                 self._start_response_timeout()
         except RpcError as error:
             self._fail(error.with_executed(Executed.MAYBE) if error.executed is Executed.NO else error)
-        except Exception as error:  # noqa: BLE001
-            self._fail(error)
         except asyncio.CancelledError:
             self._fail(RpcError(ErrorKind.CANCELLED, Executed.MAYBE, "the source of the requests was cancelled"))
+        except EXITS:
+            raise
+        except BaseException as error:  # noqa: BLE001 - the caller raises it.
+            self._fail(error)
 
     def _expire_at(self, deadline: float) -> None:
         self._deadline = deadline
@@ -340,7 +342,7 @@ class StreamAttempt(Attempt):
         else:
             self._expire_at(self._deadline)
 
-    def _fail(self, failure: Exception) -> None:
+    def _fail(self, failure: BaseException) -> None:
         """Cancels the call. Makes `read` raise the first `failure`."""
         self._failure = self._failure or failure
         self.close()

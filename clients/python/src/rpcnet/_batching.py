@@ -16,6 +16,7 @@ from types import MethodType
 from typing import Any, Protocol, TypeVar, overload
 
 from ._call import CURRENT, Context, keep_slot
+from ._errors import EXITS
 from ._places import Place, place_of
 from ._signal import Signal, wait
 from ._threads import on_thread
@@ -272,6 +273,12 @@ class _Queue:
             if self._task.cancelling():
                 raise
             return [RuntimeError("the function of the batch was cancelled")] * count
+        except EXITS:
+            raise
+        except BaseException as error:  # noqa: BLE001 - the calls raise it as a cause.
+            failure = RuntimeError(f"the function of the batch raised {type(error).__name__}")
+            failure.__cause__ = error
+            return [failure] * count
 
     def _deliver(self, results: list[object]) -> None:
         for entry, result in zip(self._running, results, strict=True):

@@ -127,6 +127,10 @@ class Status(IntEnum):
     INTERNAL, CANCELLED, DEADLINE_EXCEEDED, RESPONSE_TOO_LARGE, STOPPED, DISCARDED, LOGIN_ENDED = range(0x20, 0x27)
 
 
+# These end a coroutine or the program. Any other exception of the application only fails its call.
+EXITS = (GeneratorExit, KeyboardInterrupt, SystemExit)
+
+
 class Failed(Exception):
     """Ends an incoming call with a status."""
 

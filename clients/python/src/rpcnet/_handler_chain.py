@@ -1,6 +1,5 @@
 """The application's code around handlers."""
 
-import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from enum import Enum, auto
 from functools import partial
@@ -78,6 +77,6 @@ class HandlerChain:
             self._outcome = failure
             self._shown = from_status(failure.status, failure.description.encode(errors="replace"))
             raise self._shown from None
-        except (Exception, asyncio.CancelledError) as error:
+        except BaseException as error:
             self._outcome = error
             raise

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 from . import _frames as wire
 from ._batching import Entry
 from ._call import CURRENT, Context, Method, keep_slot
-from ._errors import ApplicationError, Failed, RpcError, Status, from_status
+from ._errors import EXITS, ApplicationError, Failed, RpcError, Status, from_status
 from ._frames import Reader, frame
 from ._handler_chain import HandlerChain, IncomingCall
 from ._handover import StreamCall
@@ -233,10 +233,12 @@ class Incoming:
         except Failed as failure:
             status = failure.status
             message = failure.description.encode(errors="replace")[:_DESCRIPTION_BYTES_MAX]
-        except (Exception, asyncio.CancelledError) as error:
+        except EXITS:
+            raise
+        except BaseException as error:
             status = self._status or Status.INTERNAL
             message = b""
-            if not self._status or (self._context._runs_to_end and isinstance(error, Exception)):
+            if not self._status or (self._context._runs_to_end and not isinstance(error, asyncio.CancelledError)):
                 name = self._handler and self._handler.method.name
                 log.exception("the handler of %s failed%s", name, _in_trace(self._context))
         if self._stream_call and self._stream_call.is_superseded:

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from inspect import iscoroutinefunction, isfunction
 from time import monotonic
 
-from ._errors import ErrorKind, RpcError
+from ._errors import EXITS, ErrorKind, RpcError
 
 _log = logging.getLogger("rpcnet.calls")
 
@@ -26,7 +26,9 @@ class InterceptedCall:
             callback = self._callbacks.pop()
             try:
                 callback(error)
-            except Exception:  # noqa: BLE001
+            except EXITS:
+                raise
+            except BaseException:  # noqa: BLE001
                 _log.exception("the `on_end` callback of %s failed", self.method)
 
 
