@@ -13,7 +13,7 @@ from . import _frames as wire
 from ._call import Call, Method, Options
 from ._connection import Connection, before_deadline
 from ._credit import FIRST_LIMIT, UNANNOUNCED_BYTES_MAX
-from ._errors import EXITS, ErrorKind, Executed, RpcError, Status, Violation, expired, from_status
+from ._errors import ErrorKind, Executed, RpcError, Status, Violation, expired, from_status
 from ._lane import Request
 from ._permits import Permits
 from ._sharing import Message
@@ -174,6 +174,7 @@ class StreamAttempt(Attempt):
             # Requests that were taken from their source cannot be sent again.
             self.can_repeat = False
             sending = asyncio.create_task(self._send_requests(call.method.requests))
+            sending.add_done_callback(ignore_error)
             self._cleanup.callback(sending.cancel)
         elif not is_unary:
             stream.write(wire.frame(wire.END))
@@ -323,7 +324,11 @@ class StreamAttempt(Attempt):
             self._fail(error.with_executed(Executed.MAYBE) if error.executed is Executed.NO else error)
         except asyncio.CancelledError:
             self._fail(RpcError(ErrorKind.CANCELLED, Executed.MAYBE, "the source of the requests was cancelled"))
-        except EXITS:
+        except (KeyboardInterrupt, SystemExit) as error:
+            # The loop of the blocking clients continues after these.
+            self._fail(error)
+            raise
+        except GeneratorExit:
             raise
         except BaseException as error:  # noqa: BLE001 - the caller raises it.
             self._fail(error)

@@ -6,9 +6,11 @@ import selectors
 import sys
 import threading
 from collections.abc import Callable, Coroutine, Mapping
+from contextlib import suppress
 from typing import Any, Generic, TypeVar
 
 from ._errors import ErrorKind, Executed, RpcError
+from ._threads import check_threads_run, start_thread
 
 T = TypeVar("T")
 # Both are indexed by the id of the process. A forked child neither uses nor frees its parent's.
@@ -31,14 +33,25 @@ class Background:
         self.loop = _Loop(selector)
         # The debug mode would refuse the calls of `run_here`.
         self.loop.set_debug(False)
-        self._thread = threading.Thread(target=self.loop.run_forever, name="rpcnet", daemon=True)
-        self._thread.start()
+        self._thread = threading.Thread(target=self._run_loop, name="rpcnet", daemon=True)
+        try:
+            start_thread(self._thread)
+        except RpcError:
+            self.loop.close()
+            raise
+
+    def _run_loop(self) -> None:
+        while True:
+            # A task that raises one of these also stops its loop. The thread that waits for the task raises it again.
+            with suppress(KeyboardInterrupt, SystemExit):
+                self.loop.run_forever()
 
     @staticmethod
     def current() -> "Background":
         """Returns the loop of this process, and starts it if necessary."""
         process = os.getpid()
         if process not in _backgrounds:
+            check_threads_run()
             with _start_locks.setdefault(process, threading.Lock()):
                 if process not in _backgrounds:
                     _backgrounds[process] = Background()
@@ -75,6 +88,7 @@ class Background:
                     self.loop.call_soon_threadsafe(lambda: None)
 
     def _check_thread(self) -> None:
+        check_threads_run()
         if threading.get_ident() in (self._thread.ident, self._guest):
             message = "cannot make a blocking call from code that rpcnet has called or that interrupts it: use a thread"
             raise RpcError(ErrorKind.CONFIGURATION, Executed.NO, message)

@@ -13,7 +13,7 @@ from ._calling import perform
 from ._client import BaseStub, Client, timeout_at_exit
 from ._config import Config
 from ._direct import try_call
-from ._errors import ErrorKind, Executed, RpcError, closed
+from ._errors import ErrorKind, Executed, RpcError, closed, exiting
 from ._interceptors import Interceptor
 from ._owner import Owner
 from ._reconnect import Reconnector
@@ -120,9 +120,12 @@ class BlockingStream(Iterator[T]):
         return item
 
     def _run(self, step: Coroutine[Any, Any, Any], executed: Executed) -> Any:
-        if self._client._is_closed or sys.is_finalizing():
+        if self._client._is_closed:
             step.close()
             raise closed(executed)
+        if sys.is_finalizing():
+            step.close()
+            raise exiting().with_executed(executed)
         if self._background is not Background.current():
             step.close()
             raise RpcError(ErrorKind.CONFIGURATION, executed, "the stream was created before a fork: make a new call")

@@ -195,5 +195,13 @@ def closed(executed: Executed) -> RpcError:
     return RpcError(ErrorKind.CANCELLED, executed, "the client was closed")
 
 
+def exiting() -> RpcError:
+    message = (
+        "cannot make a call while the interpreter is exiting, because its threads have stopped: "
+        "make it earlier, such as in an `atexit` handler of a client that is already connected"
+    )
+    return RpcError(ErrorKind.CANCELLED, Executed.NO, message)
+
+
 def expired(executed: Executed, reason: str = "no response has arrived") -> RpcError:
     return RpcError(ErrorKind.DEADLINE_EXCEEDED, executed, f"the deadline passed: {reason}")

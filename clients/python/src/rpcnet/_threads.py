@@ -7,11 +7,14 @@ ended, and a blocked one keeps the process alive.
 import asyncio
 import contextvars
 import os
+import sys
 import threading
 from collections.abc import AsyncGenerator, Callable, Iterable
 from contextlib import suppress
 from queue import Empty, SimpleQueue
 from typing import Any, Self, TypeVar
+
+from ._errors import exiting
 
 T = TypeVar("T")
 # A job returns whether its thread is still of use.
@@ -32,6 +35,7 @@ class WorkThread:
     """
 
     def __init__(self) -> None:
+        check_threads_run()
         self.on_free: Callable[[], None] = lambda: None
         self._loop = asyncio.get_running_loop()
         self._context = contextvars.copy_context()
@@ -40,7 +44,7 @@ class WorkThread:
             self._jobs = _idle.pop()
         except IndexError:
             self._jobs = SimpleQueue()
-            threading.Thread(target=_work, args=(self._jobs,), name="rpcnet-work", daemon=True).start()
+            start_thread(threading.Thread(target=_work, args=(self._jobs,), name="rpcnet-work", daemon=True))
 
     def __enter__(self) -> Self:
         return self
@@ -85,6 +89,22 @@ class WorkThread:
         if not self._users:
             _idle.append(self._jobs)
             self.on_free()
+
+
+def check_threads_run() -> None:
+    """Raises `RpcError` in the last phase of the interpreter's exit, in which a wait for a thread would never end."""
+    if sys.is_finalizing():
+        raise exiting()
+
+
+def start_thread(thread: threading.Thread) -> None:
+    """Starts a thread. Raises `RpcError` if it is too late, as in the `atexit` handlers of Python 3.12.2."""
+    try:
+        thread.start()
+    except RuntimeError as error:
+        if threading.main_thread().is_alive():
+            raise
+        raise exiting() from error
 
 
 async def on_thread(function: Callable[..., T], *arguments: object) -> T:
