@@ -122,7 +122,7 @@ async def test_dropped_client_closes_after_its_stream(api, targets):
     items = api.BehaviourBlockingClient(rpcnet.BlockingClient(targets["unix"])).items(3, False)
     gc.collect()
     assert list(items) == [0, 1, 2]
-    socket = items.stream._reconnector.connection.socket
+    socket = items.stream._responses._reconnector.connection.socket
     del items
     await until(lambda: gc.collect() >= 0 and socket.closed.is_set())
 

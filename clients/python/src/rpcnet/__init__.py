@@ -6,7 +6,7 @@ from ._call import Context, Method, Schema, Service
 from ._classes import is_set
 from ._client import Client, Stub
 from ._config import Config
-from ._errors import ApplicationError, ErrorClass, ErrorKind, Executed, InvalidArgument, RpcError
+from ._errors import ApplicationError, ErrorClass, ErrorKind, Executed, InvalidArgument, ReadTimeout, RpcError
 from ._handler_chain import IncomingCall, WorkerInterceptor
 from ._intercepted import Proceed, log_calls
 from ._interceptors import Interceptor, OutgoingCall
@@ -16,7 +16,7 @@ from ._streaming import ResponseStream
 from ._worker import Worker
 
 __all__ = ["BlockingClient", "BlockingStream", "BlockingStub", "Client", "Config", "ResponseStream", "Stub"]
-__all__ += ["RequestStream", "batched"]
+__all__ += ["ReadTimeout", "RequestStream", "batched"]
 __all__ += ["IncomingCall", "Interceptor", "OutgoingCall", "Proceed", "WorkerInterceptor", "log_calls"]
 __all__ += ["ApplicationError", "ErrorClass", "ErrorKind", "Executed", "InvalidArgument", "RpcError"]
 __all__ += ["Context", "Method", "Pairs", "Schema", "Service", "Some", "UnknownVariant", "Worker", "is_set"]

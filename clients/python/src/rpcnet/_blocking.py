@@ -105,16 +105,24 @@ class BlockingStream(Iterator[T]):
         self.stream = stream
 
     def __enter__(self) -> Self:
-        self._run(self.stream._enter(threading.current_thread()), Executed.NO)
+        self._run(self.stream._responses.enter(threading.current_thread()), Executed.NO)
         return self
 
     def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def __next__(self) -> T:
+        return self.next()
+
+    def close(self) -> None:
+        """Cancels the call unless it has ended. Any thread can close the stream."""
         with suppress(RpcError):
             self._run(self.stream.aclose(), Executed.MAYBE)
 
-    def __next__(self) -> T:
+    def next(self, timeout: float | None = None) -> T:
+        """Returns the next item. Raises `ReadTimeout` if there is none within `timeout` seconds, and keeps the call."""
         try:
-            item: T = self._run(self.stream._next(threading.current_thread()), Executed.MAYBE)
+            item: T = self._run(self.stream._responses.next(threading.current_thread(), timeout), Executed.MAYBE)
         except StopAsyncIteration:
             raise StopIteration from None
         return item

@@ -74,6 +74,10 @@ class ApplicationError(RpcError, Generic[E]):
         self.error_class = error_class
 
 
+class ReadTimeout(TimeoutError):
+    """A stream has had no item within the timeout of its `next`. This is no `RpcError`, because the call continues."""
+
+
 class CloseCode(IntEnum):
     """The reason in rpcnet's close frame."""
 
@@ -193,6 +197,11 @@ def lost(message: str) -> RpcError:
 
 def closed(executed: Executed) -> RpcError:
     return RpcError(ErrorKind.CANCELLED, executed, "the client was closed")
+
+
+def other_loop() -> RpcError:
+    message = "the stream was started on another event loop: read it there, or make a new call"
+    return RpcError(ErrorKind.CONFIGURATION, Executed.MAYBE, message)
 
 
 def exiting() -> RpcError:

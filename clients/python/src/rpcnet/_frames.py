@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from struct import Struct
 from typing import Any
 
-from ._errors import CloseCode, ErrorKind, Executed, RpcError, Violation
+from ._errors import CloseCode, ErrorKind, Executed, RpcError, Violation, other_loop
 from ._mux import Stream
 from ._sharing import SHARED_BYTES_MIN, Message, SharedMessage
 
@@ -284,8 +284,7 @@ class Reader:
             elif error := stream.mux.error:
                 raise error.with_executed(error.executed if stream.sent or stream.received else Executed.NO)
             elif not stream.mux.is_on_own_loop():
-                message = "the stream was started on another event loop: read it there, or make a new call"
-                raise RpcError(ErrorKind.CONFIGURATION, Executed.MAYBE, message)
+                raise other_loop()
             else:
                 stream.on_starved(end)
                 stream.readable.clear()

@@ -2,16 +2,15 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import suppress
 from functools import partial
 from time import monotonic
-from typing import Self, TypeVar
+from typing import Generic, NoReturn, Self, TypeVar
 
 from . import _frames as wire
 from ._attempts import Consumer, Requests, StreamAttempt, ignore_error
 from ._call import Call
 from ._calling import perform
-from ._errors import ErrorKind, Executed, RpcError, closed, expired
+from ._errors import ErrorKind, Executed, ReadTimeout, RpcError, closed, expired, other_loop
 from ._interceptors import Chain, Interceptor, OutgoingCall
 from ._lifecycle import REPEAT_MAX, REPEAT_MIN, Backoff
 from ._messages import packed_entries, unpack
@@ -25,6 +24,8 @@ from ._yielding import TimeSlice, yield_if_unsent
 T_co = TypeVar("T_co", covariant=True)
 # Some event loops round their timers to milliseconds.
 _TIMER_PRECISION = 0.01
+_NO_ITEM = "no item has arrived within the timeout: read again, or close the stream"
+_CANCELLED = "the stream was cancelled before its end (to stop waiting but keep a stream, use its `next(timeout)`)"
 
 
 class ResponseStream(AsyncIterator[T_co]):
@@ -42,6 +43,52 @@ class ResponseStream(AsyncIterator[T_co]):
         requests: Requests,
         interceptors: Sequence[Interceptor] = (),
     ) -> None:
+        self._responses: _Responses[T_co] = _Responses(find_reconnector, call, requests, interceptors)
+
+    @property
+    def resumptions(self) -> int:
+        return self._responses.resumptions
+
+    @resumptions.setter
+    def resumptions(self, count: int) -> None:
+        self._responses.resumptions = count
+
+    async def __aenter__(self) -> Self:
+        await self._responses.enter(asyncio.current_task())
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()
+
+    async def __anext__(self) -> T_co:
+        return await self._responses.next(asyncio.current_task())
+
+    async def next(self, timeout: float | None = None) -> T_co:
+        """Returns the next item like `anext`. Raises `ReadTimeout` if there is none within `timeout` seconds.
+
+        The call continues after that, and the next read gets the item. In contrast, `asyncio.wait_for` and
+        `asyncio.timeout` cancel the reading task, and with it the call.
+        """
+        return await self._responses.next(asyncio.current_task(), timeout)
+
+    async def aclose(self) -> None:
+        """Cancels the call unless it has ended."""
+        self._responses.cancel()
+
+    def __del__(self) -> None:
+        self._responses.cancel_soon()
+
+
+class _Responses(Generic[T_co]):
+    """The state of a `ResponseStream`. Tasks refer only to this, so they do not keep the stream from being dropped."""
+
+    def __init__(
+        self,
+        find_reconnector: Callable[[], Reconnector],
+        call: Call,
+        requests: Requests,
+        interceptors: Sequence[Interceptor],
+    ) -> None:
         self.resumptions = 0
         self._attempt: StreamAttempt | None = None
         self._find_reconnector = find_reconnector  # It also keeps the client from being dropped.
@@ -50,6 +97,8 @@ class ResponseStream(AsyncIterator[T_co]):
         self._outgoing: OutgoingCall | None = None  # The current call, if there are interceptors.
         self._new_attempt = partial(StreamAttempt, requests=requests)
         self._resuming: asyncio.Task[None] | None = None
+        # A read with a timeout is a task, which outlasts the timeout. The next reader takes its result.
+        self._pending: asyncio.Task[T_co] | None = None
         self._turn = asyncio.Lock()
         self._slice = TimeSlice()
         self._has_ended = False
@@ -60,51 +109,94 @@ class ResponseStream(AsyncIterator[T_co]):
         self._count = 0
         self._cursor: object = None
 
-    async def __aenter__(self) -> Self:
-        await self._enter(asyncio.current_task())
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
-        await self.aclose()
-
-    async def __anext__(self) -> T_co:
-        return await self._next(asyncio.current_task())
-
-    async def aclose(self) -> None:
-        """Cancels the call unless it has ended."""
+    def cancel(self) -> None:
         self._end(asyncio.CancelledError())
+        if pending := self._pending:
+            self._pending = None
+            call_soon(pending.get_loop(), pending.cancel)
 
-    def __del__(self) -> None:
-        # The garbage collector can run on any thread, and after the loop was closed.
-        with suppress(RuntimeError):
-            if self._attempt and not self._has_ended:
-                self._attempt.connection.mux.loop.call_soon_threadsafe(self._end, asyncio.CancelledError())
+    def cancel_soon(self) -> None:
+        """Cancels the call for the garbage collector, which can run on any thread, and after the loop was closed."""
+        if self._has_ended:
+            return
+        if self._attempt:
+            call_soon(self._attempt.connection.mux.loop, self.cancel)
+        elif self._pending:
+            call_soon(self._pending.get_loop(), self.cancel)
 
-    async def _enter(self, consumer: Consumer) -> None:
+    async def enter(self, consumer: Consumer) -> None:
         if not self._attempt:
             async with self._turn:
-                await self._start()
+                if not self._pending:
+                    await self._start()
         if self._attempt:
             self._attempt.consumer = self._attempt.consumer or consumer
 
-    async def _next(self, consumer: Consumer) -> T_co:
+    async def next(self, consumer: Consumer, timeout: float | None = None) -> T_co:
+        if timeout is not None:
+            return await self._next_within(consumer, timeout)
         async with self._turn:
-            await self._start()
-            while (attempt := self._attempt) and not self._has_ended:
-                attempt.consumer = consumer
-                try:
-                    if self._slice.is_over():
-                        await self._slice.renew()
-                        if self._has_ended:
-                            break
-                    message = await self._read(attempt)
-                    if message is not None:
-                        return self._decode(message)
-                except BaseException as error:
-                    self._end(error)
-                    if isinstance(error, RpcError):
-                        error.executed = Executed.YES
-                    raise
+            if self._pending:
+                return await self._take_pending(self._pending, consumer, None)
+            return await self._read_item(consumer)
+
+    async def _next_within(self, consumer: Consumer, timeout: float) -> T_co:
+        if not timeout >= 0:
+            raise ValueError("invalid `timeout`: use a number of seconds, 0 to poll, or `None`")
+        ends_at = monotonic() + timeout
+        try:
+            async with asyncio.timeout(timeout):
+                await self._turn.acquire()
+        except TimeoutError:
+            raise ReadTimeout(_NO_ITEM) from None
+        try:
+            if not self._pending:
+                self._pending = asyncio.create_task(self._read_item(consumer))
+                self._pending.add_done_callback(ignore_error)
+            return await self._take_pending(self._pending, consumer, ends_at - monotonic())
+        finally:
+            self._turn.release()
+
+    async def _take_pending(self, pending: asyncio.Task[T_co], consumer: Consumer, timeout: float | None) -> T_co:
+        if self._attempt:
+            self._attempt.consumer = consumer
+        if not pending.done():
+            if pending.get_loop() is not asyncio.get_running_loop():
+                raise other_loop()
+            try:
+                await asyncio.wait([pending], timeout=timeout)
+            except asyncio.CancelledError:
+                self.cancel()
+                raise
+            if not pending.done():
+                raise ReadTimeout(_NO_ITEM)
+        self._pending = None
+        if pending.cancelled():
+            self.cancel()
+            await self._raise_end()
+        return pending.result()
+
+    async def _read_item(self, consumer: Consumer) -> T_co:
+        await self._start()
+        while (attempt := self._attempt) and not self._has_ended:
+            attempt.consumer = consumer
+            try:
+                # The reader of a pending item has yielded already, and may only be polling.
+                if self._slice.is_over() and not self._pending:
+                    await self._slice.renew()
+                    if self._has_ended:
+                        break
+                message = await self._read(attempt)
+                if message is not None:
+                    return self._decode(message)
+            except BaseException as error:
+                self._end(error)
+                if isinstance(error, RpcError):
+                    error.executed = Executed.YES
+                raise
+        await self._raise_end()
+
+    async def _raise_end(self) -> NoReturn:
         if not self._failure:
             raise StopAsyncIteration
         # The reader may try again at once.
@@ -209,7 +301,7 @@ class ResponseStream(AsyncIterator[T_co]):
     def _end(self, cause: BaseException | None) -> None:
         """Keeps the first cause. One that is no `Exception` is a cancellation."""
         if not (cause is None or isinstance(cause, Exception)):
-            cause = RpcError(ErrorKind.CANCELLED, Executed.MAYBE, "the stream was cancelled before its end")
+            cause = RpcError(ErrorKind.CANCELLED, Executed.MAYBE, _CANCELLED)
         if not self._has_ended:
             self._has_ended = True
             self._failure = cause
