@@ -5,6 +5,7 @@ import type { Interceptor } from "./interceptors.js";
 import type { LivenessSettings } from "./lifecycle/liveness.js";
 import type { LifecycleSettings } from "./lifecycle/states.js";
 import type { Entries, Metadata, MetadataInit } from "./metadata.js";
+import { Pacer } from "./pacer.js";
 import type { Route, Service } from "./session/handler.js";
 import { handled, type Source } from "./source.js";
 import { DELAY_MAX } from "./timers.js";
@@ -88,6 +89,7 @@ export interface Platform {
 /** @internal */
 export interface Settings extends LifecycleSettings {
   platform: Platform;
+  pacer: Pacer;
   url: UrlSource;
   interceptors: Interceptor[];
   server: string; // The host and port of the latest attempt. The rest of a URL may be secret.
@@ -118,6 +120,7 @@ export function settingsOf(url: UrlSource, platform: Platform, options: ClientOp
   const backoff = options.reconnectBackoff ?? BACKOFF;
   return {
     platform,
+    pacer: new Pacer((task) => platform.nextTurn(task)),
     url,
     interceptors: [...(options.interceptors ?? [])],
     server: "the server",

@@ -169,6 +169,8 @@ export class StreamingCall<T> implements ResponseStream<T> {
   }
 
   async #next(): Promise<IteratorResult<T>> {
+    const pause = this.#exchange?.caller.connection.settings.pacer.pause();
+    if (pause) await pause;
     while (this.#exchange) {
       const exchange = this.#exchange;
       try {

@@ -4,6 +4,7 @@ import * as application from "./application.js";
 import * as arrays from "./arrays.js";
 import * as attempts from "./attempts.js";
 import * as behaviour from "./behaviour.js";
+import * as busyReaders from "./busy-readers.js";
 import * as computed from "./computed.js";
 import * as conformance from "./conformance.js";
 import * as credit from "./credit.js";
@@ -48,6 +49,7 @@ export async function runSuites(settings) {
     behaviour,
     application,
     computed,
+    busyReaders,
     credit,
     unusedCredit,
     waitingCalls,

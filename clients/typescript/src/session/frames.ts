@@ -3,6 +3,7 @@
 import { ByteQueue, EMPTY, lossyUtf8, Reader, utf8 } from "../bytes.js";
 import { RpcError, tooLarge, Violation } from "../errors.js";
 import { type Message, partsOf } from "../message.js";
+import type { Pacer } from "../pacer.js";
 import type { Stream } from "../qmux/stream.js";
 
 export const enum StreamKind {
@@ -134,7 +135,7 @@ function moreData(stream: Stream): Promise<void> {
 export async function eachFrame(
   stream: Stream,
   handlers: Record<number, (payload: Reader) => void>,
-  { isLane = false, replies = false } = {},
+  { isLane = false, replies, pacer }: { isLane?: boolean; replies?: boolean; pacer?: Pacer } = {},
 ): Promise<void> {
   for (;;) {
     const frame = pollFrame(stream, isLane);
@@ -143,6 +144,8 @@ export async function eachFrame(
     else if (!frame && stream.hasEnded && !stream.error && stream.incoming.length === 0) return;
     else if (!frame) await moreData(stream);
     if (replies && stream.isFull) await stream.writable();
+    const pause = pacer?.pause();
+    if (pause) await pause;
   }
 }
 

@@ -89,7 +89,10 @@ export class Server {
     stream.onEnd = () => (stream.error || stream.end || kind === StreamKind.call) && call.abort();
     if (stream.hasEnded || stream.error || stream.end) stream.onEnd();
     try {
-      const message = await readMessage(stream, this.#connection.settings.maxMessageSize);
+      const { maxMessageSize, pacer } = this.#connection.settings;
+      const message = await readMessage(stream, maxMessageSize);
+      // The handlers of other streams that have waited for the same turn may use it up.
+      for (let pause = pacer.pause(); pause; pause = pacer.pause()) await pause;
       await this.#run(call, message, kind === StreamKind.streaming ? stream : undefined);
     } catch (error) {
       if (!(error instanceof RpcError) || error.kind !== "messageTooLarge") throw error;
@@ -133,7 +136,7 @@ export class Server {
       await eachFrame(
         lane,
         { [FrameKind.request]: onRequest, [FrameKind.cancel]: onCancel },
-        { isLane: true, replies: true },
+        { isLane: true, replies: true, pacer: this.#connection.settings.pacer },
       );
       await closed(lane); // A peer that has finished its direction still gets its responses.
     } finally {
@@ -195,6 +198,8 @@ export class Server {
   #requests({ definition: { requests } }: Method, stream?: Stream): AsyncIterable<unknown> {
     let reportedAt = stream ? performance.now() : 0;
     const read = async (last: IteratorResult<unknown>): Promise<IteratorResult<unknown>> => {
+      const pause = this.#connection.settings.pacer.pause();
+      if (pause) await pause;
       try {
         const frame =
           !last.done &&
