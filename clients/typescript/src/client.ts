@@ -1,6 +1,7 @@
 // The client's public interface: its calls, its state, and closing.
 
 import { Connector, Demand } from "./connector.js";
+import { shareClass } from "./copies.js";
 import type { RpcError } from "./errors.js";
 import { intercept } from "./interceptors.js";
 import type { State } from "./lifecycle/states.js";
@@ -226,3 +227,4 @@ export class Client {
     }
   }
 }
+shareClass(Client, "Client");

@@ -12,6 +12,9 @@ declare module "ws" {
     once(event: "socket", listener: (socket: { unref?(): void }) => void): void;
     end(): void;
   }
+  export type FrameParts = [head: Uint8Array, payload?: Uint8Array | string];
+  type FrameOptions = { mask: boolean; generateMask?(key: Uint8Array): void };
+  export const Sender: { frame?(data: Uint8Array | string, options: FrameOptions): FrameParts } | undefined;
   export const WebSocket: new (url: string, protocol: string, options: object) => NodeWebSocket;
 }
 declare module "https-proxy-agent" {
@@ -19,6 +22,9 @@ declare module "https-proxy-agent" {
 }
 declare module "proxy-from-env" {
   export function getProxyForUrl(url: string): string;
+}
+declare module "node:crypto" {
+  export function randomFillSync(bytes: Uint8Array): Uint8Array;
 }
 declare module "node:process" {
   export function nextTick(task: () => void): void;

@@ -1,5 +1,6 @@
 // The errors of calls.
 
+import { shareClass } from "./copies.js";
 import type { StatusKind } from "./session/statuses.js";
 
 /** The classes of application errors, in the order of their numbers on the wire. */
@@ -34,6 +35,7 @@ export class RpcError extends Error {
     super(message, cause === undefined ? undefined : { cause });
   }
 }
+shareClass(RpcError, "RpcError");
 
 /** The error that the handler of `method` has returned. */
 export class ApplicationError<E = unknown> extends RpcError {
@@ -47,6 +49,7 @@ export class ApplicationError<E = unknown> extends RpcError {
     super("application", "yes", `${method} failed${typeof value === "string" ? `: ${value}` : ""}`);
   }
 }
+shareClass(ApplicationError, "ApplicationError");
 
 /** Input that violates the protocol. It closes the connection. */
 export class Violation extends RpcError {

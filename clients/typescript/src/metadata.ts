@@ -2,6 +2,7 @@
 
 import { ByteQueue, lossyUtf8, Reader, utf8 } from "./bytes.js";
 import type { Bytes } from "./codec/values.js";
+import { shareClass } from "./copies.js";
 import { invalid } from "./errors.js";
 import { hasType, isBytes, isText } from "./guards.js";
 
@@ -19,6 +20,7 @@ export class Metadata extends Map<string, Bytes> {
     return this.has(name) ? lossyUtf8.decode(this.get(name)) : undefined;
   }
 }
+shareClass(Metadata, "Metadata");
 
 const NAME = /^[a-z0-9._-]{1,64}$/;
 const enum Max {

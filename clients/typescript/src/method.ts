@@ -3,6 +3,7 @@
 import { type Lists, pack, packShared, unpack } from "./codec/msgpack.js";
 import type { Mismatch } from "./codec/paths.js";
 import type { Codec } from "./codec/values.js";
+import { shareClass } from "./copies.js";
 import { ApplicationError, type ErrorClass, type Executed, messageOf, RpcError } from "./errors.js";
 import type { Message } from "./message.js";
 
@@ -46,6 +47,7 @@ export class Method<A = unknown, R = unknown, E = unknown, Q = unknown> {
     return new ApplicationError(this.definition.name, value, errorClass);
   }
 }
+shareClass(Method, "Method");
 
 export function encode<T>(codec: Codec<T>, value: T, executed: Executed): Uint8Array {
   try {

@@ -7,6 +7,7 @@ import { type UpgradeRequest, WebSocket } from "ws";
 
 import { Client } from "./client.js";
 import { invalid, RpcError, Violation } from "./errors.js";
+import { repairMasking } from "./masking.js";
 import { entriesOf } from "./metadata.js";
 import { proxyFor } from "./proxy.js";
 import { RECORD_BYTES_MAX } from "./qmux/wire.js";
@@ -82,6 +83,7 @@ async function openSocket(url: string, options: ClientOptions, onBytes: () => vo
   const { ca, cert, key, agent } = options;
   const proxy = agent ? undefined : proxyFor(url, options.proxy);
   const headers = await headersOf(options);
+  repairMasking();
   const tunnel = new AbortController();
   const socket = new WebSocket(url, SUBPROTOCOL, {
     ca,

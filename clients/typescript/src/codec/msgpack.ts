@@ -2,6 +2,7 @@
 // JavaScript's values lose.
 
 import { ByteQueue, utf8 } from "../bytes.js";
+import { shareClass } from "../copies.js";
 import { type Message, SHARED_BYTES_MIN, snapshot } from "../message.js";
 import { locate } from "./paths.js";
 import type { Codec } from "./values.js";
@@ -9,9 +10,11 @@ import type { Codec } from "./values.js";
 /** A float. In values of type `unknown`, it distinguishes a whole float, such as 1.0, from an integer. */
 export class Float extends Number {}
 export class Float32 extends Float {}
+shareClass(Float, "Float");
+shareClass(Float32, "Float32");
 
 /** Rust's `Some(None)` or `Some(())`, in values of type `unknown`. */
-export const SOME_NULL = Symbol("Some(null)");
+export const SOME_NULL = Symbol.for("Some(null)"); // Other copies of the package have the same symbol.
 
 /** A MessagePack value. A `number` is an integer of up to 32 bits. */
 export type Wire = Scalar | Wire[] | Entries;
