@@ -104,6 +104,7 @@ export class Client {
   connect(): void {
     const self = this.self();
     if (self.#closed) return;
+    self.#settings.platform.checkUse?.();
     self.#demand = Demand.background;
     self.#onUse();
     self.#connector.start();
@@ -111,11 +112,12 @@ export class Client {
 
   /**
    * Drains the connection and opens a new one, for example after a login or a logout. Resolves when the next attempt
-   * has a result, which `status` and `user` show. Never rejects.
+   * has a result, which `status` and `user` show. Never rejects, except in another request of workerd.
    */
   async reconnect(): Promise<void> {
     const self = this.self();
     if (self.#closed) return;
+    self.#settings.platform.checkUse?.();
     self.#reconnects++;
     self.#onUse();
     self.#connector.reconnect();
@@ -172,6 +174,7 @@ export class Client {
   close(timeout: number = Default.closeTimeout): Promise<void> {
     const self = this.self();
     if (self.#closed) return self.#closed;
+    self.#settings.platform.checkUse?.();
     self.#closed = new Promise((resolve) => this.watch((state) => state === "closed" && resolve()));
     const timeLeft = Math.max(1, Math.min(timeout, DELAY_MAX));
     self.#closeTimer = setTimeout(() => self.#connector.cut(), timeLeft);
@@ -183,6 +186,7 @@ export class Client {
   /** Calls a method that returns one value. Generated clients call this. */
   async call<A, R, E, Q>(method: Method<A, R, E, Q>, args: A, options: CallOptions = {}, items?: Items<Q>): Promise<R> {
     const self = this.self();
+    self.#settings.platform.checkUse?.();
     const { definition } = method;
     if (definition.requests) return this.stream(method, args, options, items).started as Promise<R>;
     const call = new Call(self.#calls, method, options);
@@ -207,6 +211,7 @@ export class Client {
   /** Calls a method that returns a stream. Generated clients call this. */
   stream<A, R, E, Q>(method: Method<A, R, E, Q>, args: A, options: CallOptions = {}, items?: Items<Q>) {
     const self = this.self();
+    self.#settings.platform.checkUse?.();
     const call = new Call(self.#calls, method, options);
     return new StreamingCall<R>(call, self.#connector, args, items) as ResponseStream<R>;
   }

@@ -7,6 +7,7 @@ import { Client } from "./client.js";
 import { SUBPROTOCOL } from "./session/socket.js";
 import type { ClientOptions, Platform } from "./settings.js";
 import type { UrlSource } from "./url.js";
+import { bindToRequest, isWorkerd } from "./workerd.js";
 
 export { type Channel, Client, type ClientStatus, type ConnectionState } from "./client.js";
 export { Float, SOME_NULL } from "./codec/msgpack.js";
@@ -40,14 +41,20 @@ const PLATFORM: Platform = {
   nextTurn: defer,
 };
 
+function platform(): Platform {
+  if (!isWorkerd()) return PLATFORM;
+  // The shared channel of `defer` would run the tasks of one request as part of another.
+  return { ...PLATFORM, openDelayMax: 0, defer: deferByTimer, nextTurn: deferByTimer, checkUse: bindToRequest() };
+}
+
 /** Returns a client that connects at its first call. Throws an `RpcError` if an option is invalid. */
 export function createClient(url: UrlSource, options: ClientOptions = {}): Client {
-  return Client.create(url, PLATFORM, options);
+  return Client.create(url, platform(), options);
 }
 
 /** Connects to the server at a `wss://` or `ws://` URL. Rejects with an `RpcError` if that fails. */
 export function connect(url: UrlSource, options: ClientOptions = {}): Promise<Client> {
-  return Client.connect(url, PLATFORM, options);
+  return Client.connect(url, platform(), options);
 }
 
 const deferred: (() => void)[] = [];
@@ -56,9 +63,17 @@ let channel: MessageChannel | undefined;
 /** Runs a task soon. Unlike a timer, a message is not delayed in background tabs. */
 function defer(task: () => void): void {
   if (!channel) {
-    channel = new MessageChannel();
+    try {
+      channel = new MessageChannel();
+    } catch {
+      return deferByTimer(task); // The edge runtime of Next.js has no channels.
+    }
     channel.port1.onmessage = () => deferred.shift()?.();
   }
   deferred.push(task);
   channel.port2.postMessage(null);
+}
+
+function deferByTimer(task: () => void): void {
+  setTimeout(task);
 }

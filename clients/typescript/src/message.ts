@@ -18,7 +18,7 @@ export function snapshot(bytes: Uint8Array): Uint8Array {
   const latest = snapshots.get(bytes.buffer)?.deref();
   if (latest && areEqual(latest, bytes)) return latest;
   const copy = new Uint8Array(bytes);
-  snapshots.set(bytes.buffer, new WeakRef(copy));
+  if (typeof WeakRef === "function") snapshots.set(bytes.buffer, new WeakRef(copy)); // workerd may lack it.
   return copy;
 }
 

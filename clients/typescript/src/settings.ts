@@ -78,6 +78,8 @@ export interface Platform {
   explain?(detail: string, cause: object | undefined, isOpen: boolean): RpcError | undefined;
   /** Keeps the process running, or lets it exit. Pages do not have this. */
   keepAlive?(isOn: boolean): void;
+  /** Throws if the running code cannot use the client's sockets and timers. Only workerd has this. */
+  checkUse?(): void;
   /** The time for which the platform may hold back an attempt to connect. */
   openDelayMax: number;
   /** Runs a task after all pending promise callbacks. */

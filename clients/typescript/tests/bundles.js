@@ -31,21 +31,21 @@ const emptyModules = {
 };
 
 /** Returns the exports of a minified bundle. */
-async function load(name, plugins = []) {
+async function load(name, options = {}) {
   const outfile = resolve(`generated/${name}.cjs`);
   const stdin = { contents: CONTENTS, resolveDir: "." };
-  await build({ stdin, outfile, plugins, bundle: true, minify: true, platform: "node" });
+  await build({ stdin, outfile, bundle: true, minify: true, format: "cjs", platform: "node", ...options });
   return createRequire(import.meta.url)(outfile);
 }
 
 export async function calls_work_if_optional_dependencies_are_empty({ languages }) {
-  const copy = await load("empty-modules", [emptyModules]);
+  const copy = await load("empty-modules", { plugins: [emptyModules] });
   const calls = new copy.languages.BehaviourClient(closeLater(await copy.connect(languages.ws)));
   for (const size of SIZES) equal(await calls.echo({ data: pattern(size) }), pattern(size));
 }
 
 export async function frames_are_masked_if_optional_dependencies_are_empty() {
-  const copy = await load("empty-modules", [emptyModules]);
+  const copy = await load("empty-modules", { plugins: [emptyModules] });
   const listening = event();
   const server = new WebSocketServer({ host: "127.0.0.1", port: 0 }, listening.resolve);
   await listening;
@@ -65,6 +65,13 @@ export async function frames_are_masked_if_optional_dependencies_are_empty() {
     for (const socket of server.clients) socket.terminate();
     server.close();
   }
+}
+
+export async function calls_need_neither_message_channels_nor_weak_references({ languages }) {
+  const banner = { js: `const { WebSocket } = require("ws"); let MessageChannel, WeakRef;` };
+  const copy = await load("edge", { platform: "browser", banner });
+  const calls = new copy.languages.BehaviourClient(closeLater(await copy.connect(languages.ws)));
+  for (const size of SIZES) equal(await calls.echo({ data: pattern(size) }), pattern(size));
 }
 
 export async function errors_of_another_copy_are_recognized({ languages }) {
