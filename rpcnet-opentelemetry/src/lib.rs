@@ -14,6 +14,9 @@
 //! ```
 
 mod entries;
+mod layer;
+
+use std::sync::Once;
 
 use opentelemetry::{
     Context, global,
@@ -30,23 +33,30 @@ use tracing_opentelemetry::OpenTelemetrySpanExt;
 /// The global propagator reads and writes the calls' metadata. If the program has set none, the W3C formats of trace
 /// context and baggage are used. As an interceptor of [attempts](rpcnet::Channel::with_attempt_interceptor), it also
 /// gives each attempt a span with its number and its worker.
+///
+/// With another version of `tracing-opentelemetry`, traces are not propagated, and the first call logs a warning.
 pub fn trace_calls() -> TraceCalls {
     let standard = TextMapCompositePropagator::new(vec![
         Box::new(TraceContextPropagator::new()),
         Box::new(BaggagePropagator::new()),
     ]);
+    let diagnosis = Once::new();
     TraceCalls::default().with_health_checks(false).with_propagation(move |span, call| {
-        global::get_text_map_propagator(|own| {
+        let exported = global::get_text_map_propagator(|own| {
             let is_set = own.fields().next().is_some();
             link(if is_set { own } else { &standard }, span, call)
-        })
+        });
+        if exported.is_none() {
+            diagnosis.call_once(|| layer::warn_if_unreachable(span));
+        }
+        exported
     })
 }
 
 /// Gives the span of a call its parent, and makes the call's metadata continue from that span.
 fn link(propagator: &dyn TextMapPropagator, span: &Span, call: &mut Call) -> Option<TraceContext> {
     if let Some(parent) = parent_in_metadata(propagator, call) {
-        // This fails only for a span that is not exported.
+        // This fails only for a span that then has no ids.
         let _ = span.set_parent(parent);
     }
     let context = span.context();
