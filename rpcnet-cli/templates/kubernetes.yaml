@@ -33,12 +33,14 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: server
-          image: {image}:latest
+          # Give each build a new tag: a node never pulls a tag again.
+          image: {image}:0.1.0
           imagePullPolicy: IfNotPresent
           env:
-            - { name: RPCNET_SERVER_BIND_ADDR, value: "0.0.0.0:7443" }
+            # `[::]` serves IPv4 and IPv6. On nodes whose kernel has no IPv6, use `0.0.0.0`.
+            - { name: RPCNET_SERVER_BIND_ADDR, value: "[::]:7443" }
             - { name: RPCNET_SERVER_TCP_ONLY, value: "true" }
-            - { name: RPCNET_SERVER_PROBE_ADDR, value: "0.0.0.0:9464" }
+            - { name: RPCNET_SERVER_PROBE_ADDR, value: "[::]:9464" }
             - { name: RPCNET_SERVER_CERT, value: /certs/server.pem }
             - { name: RPCNET_SERVER_KEY, value: /certs/server-key.pem }
             - { name: RPCNET_SERVER_CLIENT_CA_CERT, value: /certs/ca.pem }

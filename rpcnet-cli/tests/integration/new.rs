@@ -46,6 +46,17 @@ fn creates_a_project_that_depends_on_the_source_of_the_command() -> TestResult {
 }
 
 #[test]
+fn deployment_has_a_versioned_image_and_listens_on_both_ip_families() -> TestResult {
+    let (_parent, folder) = project("my-app")?;
+    check(&["new", &folder], 0, "Dockerfile")?;
+    let manifest = fs::read_to_string(format!("{folder}/kubernetes.yaml"))?;
+    for text in ["image: my-app:0.1.0", r#"BIND_ADDR, value: "[::]:7443""#, r#"PROBE_ADDR, value: "[::]:9464""#] {
+        assert!(manifest.contains(text), "{manifest}");
+    }
+    Ok(())
+}
+
+#[test]
 fn commands_for_docker_have_an_image_name_that_it_accepts() -> TestResult {
     for (name, options) in [("My-App", &[][..]), ("_my_app", &[]), ("my-_app-", &["--web"])] {
         let (_parent, folder) = project(name)?;
