@@ -20,12 +20,19 @@ pub fn to_metadata(headers: Vec<(String, Vec<u8>)>, bytes_max: usize) -> Result<
         if name == "tracestate" && has_parent && metadata.get("traceparent").is_none() {
             continue;
         }
+        // Baggage needs no reserve, because the metadata shortens it for other entries.
+        if name == "baggage" {
+            if !value.is_empty() {
+                metadata.insert_within(name, value.into(), true, bytes_max)?;
+            }
+            continue;
+        }
         let room = free.saturating_sub(name.len());
         let is_long_list = value.len() > room && LISTS.contains(&name.as_str());
-        let value = if is_long_list { members_within(&value, room) } else { value };
+        let value = if is_long_list { Metadata::members_within(&value, room) } else { value };
         if (1..=room).contains(&value.len()) {
             free = room - value.len();
-            let is_propagated = name.starts_with("trace") || name == "baggage";
+            let is_propagated = name.starts_with("trace");
             // This fails only if the metadata has too many entries.
             let _ = metadata.insert_within(name, value.into(), is_propagated, bytes_max);
         }
@@ -51,19 +58,6 @@ pub fn combined<'a>(name: &str, lines: impl Iterator<Item = &'a [u8]>) -> Option
     };
     lines.retain(|line| !line.is_empty());
     Some(lines.join(separator))
-}
-
-/// Returns the members of a list that fit into `room` bytes, in their order.
-fn members_within(list: &[u8], room: usize) -> Vec<u8> {
-    let mut kept = Vec::new();
-    for member in list.split(|byte| *byte == b',').map(<[u8]>::trim_ascii).filter(|member| !member.is_empty()) {
-        if kept.len() + member.len() <= room {
-            kept.extend_from_slice(member);
-            kept.push(b',');
-        }
-    }
-    kept.pop();
-    kept
 }
 
 /// Writes the scheme `Bearer` as interceptors expect it. HTTP permits any case, and several spaces after it.

@@ -29,15 +29,20 @@ pub(crate) fn replace(propagator: &dyn TextMapPropagator, context: &Context, met
     let mut entries = HashMap::new();
     propagator.inject_context(context, &mut entries);
     let mut entries: Vec<(String, String)> = entries.into_iter().filter(|(_, value)| !value.is_empty()).collect();
-    // The ids are short, so large baggage cannot displace them.
+    // The ids are short, so large entries cannot displace them.
     entries.sort_by_key(|(_, value)| value.len());
     for (name, value) in entries {
-        let used: usize = metadata.iter().map(|(name, value)| name.len() + value.len()).sum();
-        if value.len() <= IDS_BYTES_MAX || used + name.len() + value.len() + RESERVED_BYTES <= Metadata::MAX_BYTES {
+        let others = metadata.iter().filter(|(name, _)| *name != BAGGAGE);
+        let used: usize = others.map(|(name, value)| name.len() + value.len()).sum();
+        let leaves_reserve = used + name.len() + value.len() + RESERVED_BYTES <= Metadata::MAX_BYTES;
+        if name == BAGGAGE || value.len() <= IDS_BYTES_MAX || leaves_reserve {
             let _ = metadata.insert_propagated(name, value);
         }
     }
 }
+
+/// The entry that needs no reserve, because the metadata shortens it for other entries.
+const BAGGAGE: &str = "baggage";
 
 /// The size up to which an entry may use the reserve.
 const IDS_BYTES_MAX: usize = 128;

@@ -16,6 +16,7 @@ from test_handlers import ITEMS, LANE, UNARY, Director
 import rpcnet
 from rpcnet import ErrorKind, Executed, codec
 from rpcnet import _frames as wire
+from rpcnet._call import Options
 from rpcnet._errors import Status
 from rpcnet._host import Host
 from rpcnet.opentelemetry import trace_calls
@@ -191,6 +192,23 @@ async def test_traceback_names_the_trace_without_an_interceptor(handler, caplog)
             await director.response()
     failed = "the handler of Model.text failed"
     assert [it.message for it in caplog.records if it.exc_info] == [f"{failed} in the trace {1:032x}", failed]
+
+
+def inherited_by_call(inherited, metadata):
+    fields, _ = wire.read_fields(Options(metadata=metadata).fields(inherited), 0)
+    return {name: value.decode() for name, value in wire.read_metadata(fields)[1].items()}
+
+
+def test_baggage_gets_the_room_that_other_entries_leave():
+    members = f"a=1,b={'x' * 8103},c=3"
+    inherited = {**parent(1), "baggage": members + ",d=4"}
+    assert inherited_by_call(inherited, {}) == {**parent(1), "baggage": members}
+    assert inherited_by_call(inherited, {"token": "secret"}) == {**parent(1), "baggage": "a=1,c=3,d=4"}
+    assert inherited_by_call(inherited, {str(number): "" for number in range(63)}) == parent(1)
+
+
+def test_large_inherited_entry_does_not_displace_the_trace_context():
+    assert inherited_by_call({"large": "x" * 8000, **parent(1)}, {"token": "t" * 150}) == parent(1)
 
 
 def test_context_for_tests_has_bytes_and_text_for_extract():

@@ -55,12 +55,18 @@ function bytesOf(name: string, value: unknown): Uint8Array {
   throw invalid(`the metadata ${name} must be valid text or a Uint8Array`);
 }
 
-/** A value with the flags of its entry on the wire. @internal */
-export type Flagged = Uint8Array & { flags?: number };
+/** A value with the flags of its entry on the wire. `fit` shortens baggage to the free bytes. @internal */
+export type Flagged = Uint8Array & { flags?: number; fit?: (free: number) => Flagged | undefined };
 
 /** Checks and encodes the entries of all `sources`. Later ones replace earlier ones. */
 export function encodeMetadata(...sources: unknown[]): Uint8Array {
   const entries = new Map(sources.flatMap((init) => [...entriesOf(init)]));
+  const fit = (entries.get("baggage") as Flagged | undefined)?.fit;
+  if (fit) {
+    entries.delete("baggage");
+    const baggage = entries.size < Max.entries && fit(Max.bytes - encodeMetadata(entries).length);
+    if (baggage) entries.set("baggage", baggage);
+  }
   const out = new ByteQueue();
   for (const name of [...entries.keys()].sort()) {
     if (!NAME.test(name)) throw invalid("the names of metadata must have 1 to 64 characters of a-z 0-9 - _ .");

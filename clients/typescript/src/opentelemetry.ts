@@ -24,7 +24,7 @@ export interface OpenTelemetry<C, S extends Span> {
   SpanStatusCode: { ERROR: number };
 }
 
-/** Longer entries are left out, because a call fails if its metadata exceeds 8 KiB. */
+/** Longer entries other than baggage are left out, because a call fails if its metadata exceeds 8 KiB. */
 const ENTRY_LENGTH_MAX = 2048;
 
 /** The flag that makes handlers and directors pass an entry on. */
@@ -32,6 +32,27 @@ const PROPAGATED = 0x80;
 
 function propagated(text: string): Flagged {
   return Object.assign(new TextEncoder().encode(text), { flags: PROPAGATED });
+}
+
+/** The encoded size of the entry `baggage` without its value. */
+const BAGGAGE_OVERHEAD_BYTES = 10;
+
+/** Returns baggage that loses whole members if the other entries leave too little room. */
+function baggage(list: string): Flagged {
+  const whole = propagated(list);
+  whole.fit = (free) => {
+    let room = free - BAGGAGE_OVERHEAD_BYTES;
+    if (whole.length <= room) return whole;
+    const kept = [];
+    for (const member of list.split(",").map((member) => member.trim())) {
+      const { length } = propagated(member);
+      if (length === 0 || length > room) continue;
+      kept.push(member);
+      room -= length + ",".length;
+    }
+    return kept.length > 0 ? propagated(kept.join(",")) : undefined;
+  };
+  return whole;
 }
 
 /** Returns an interceptor that creates a span for each call, and passes the trace on with the global propagator. */
@@ -46,7 +67,8 @@ export function traceCalls<C, S extends Span>(api: OpenTelemetry<C, S>): Interce
     const entries: Record<string, string> = {};
     api.propagation.inject(api.trace.setSpan(parent, span), entries);
     for (const [name, value] of Object.entries(entries)) {
-      if (value.length <= ENTRY_LENGTH_MAX) call.metadata.set(name.toLowerCase(), propagated(value));
+      if (name.toLowerCase() === "baggage") call.metadata.set("baggage", baggage(value));
+      else if (value.length <= ENTRY_LENGTH_MAX) call.metadata.set(name.toLowerCase(), propagated(value));
     }
     void call.ended.then((outcome) => {
       const status = outcome.replace(/[A-Z]/g, "_$&").toUpperCase();

@@ -31,3 +31,22 @@ export async function calls_have_spans_and_carry_the_trace_and_its_baggage() {
   equal([succeeded.name, succeeded.kind, succeeded.status.code], ["Behaviour.echo", api.SpanKind.CLIENT, 0]);
   equal([failed.attributes["error.type"], failed.status.code], ["CANCELLED", api.SpanStatusCode.ERROR]);
 }
+
+export async function baggage_gets_the_room_that_other_entries_leave() {
+  const traceparent = "7".repeat(55);
+  const members = `a=1,b=${"x".repeat(8103)},c=3`;
+  const inject = (_, entries) => Object.assign(entries, { traceparent, baggage: `${members},d=4` });
+  const interceptors = [traceCalls({ ...api, propagation: { inject } })];
+  let received;
+  const echo = ({ data }, { metadata }) => ((received = metadata), data);
+  const calls = new BehaviourClient(closeLater(createTestClient([serveBehaviour({ echo })], { interceptors })));
+  const manyEntries = Array.from({ length: 63 }, (_, number) => [`${number}`, ""]);
+  for (const [metadata, baggage] of [
+    [{}, members],
+    [{ token: "secret" }, "a=1,c=3,d=4"],
+    [manyEntries, undefined],
+  ]) {
+    await calls.echo({ data: new Uint8Array(1) }, { metadata });
+    equal([received.text("traceparent"), received.text("baggage")], [traceparent, baggage]);
+  }
+}

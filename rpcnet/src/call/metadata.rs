@@ -73,6 +73,9 @@ struct Entry {
 
 const PRIORITY: &str = "rpcnet-priority";
 
+/// The name of W3C Baggage. If this entry is propagated, it gets only the room that the others leave.
+const BAGGAGE: &str = "baggage";
+
 impl Metadata {
     /// The maximum encoded size: names, values, and three bytes for each entry.
     pub const MAX_BYTES: usize = 8 * 1024;
@@ -106,6 +109,9 @@ impl Metadata {
     /// Use it for values that describe the whole operation, such as a trace id, and never for credentials. A handler
     /// replaces a propagated value by setting another one for its own call. Propagated entries that do not fit into the
     /// metadata of a call are not sent.
+    ///
+    /// The entry `baggage` gets the room that the others leave. It loses whole members, now or when another entry is
+    /// inserted, instead of causing an error.
     ///
     /// The caller decides what is propagated, so do not use such values for authorization. A server for untrusted
     /// clients can remove entries in an [interceptor](crate::interceptors::Interceptor).
@@ -148,6 +154,52 @@ impl Metadata {
     ) -> Result<(), RpcError> {
         name.make_ascii_lowercase();
         check_name(&name)?;
+        if is_propagated && name == BAGGAGE {
+            self.insert_baggage(value, most);
+            return Ok(());
+        }
+        if name == BAGGAGE || !self.is_propagated(BAGGAGE) {
+            return self.insert_whole(name, value, is_propagated, most);
+        }
+        let mut others = self.clone();
+        let baggage = others.remove(BAGGAGE).unwrap_or_default();
+        others.insert_whole(name, value, is_propagated, most)?;
+        others.insert_baggage(baggage, most);
+        *self = others;
+        Ok(())
+    }
+
+    /// Replaces the baggage with the members of `list` that fit.
+    fn insert_baggage(&mut self, list: Bytes, most: usize) {
+        self.remove(BAGGAGE);
+        // A gateway's metadata can be larger than a request's, but the handler's calls send its propagated entries.
+        let propagated = self.entries().iter().filter(|entry| entry.is_propagated);
+        let propagated_bytes: usize = propagated.map(|entry| entry_bytes(&entry.name, &entry.value)).sum();
+        let free = most.saturating_sub(self.bytes()).min(Self::MAX_BYTES.saturating_sub(propagated_bytes));
+        let room = free.saturating_sub(entry_bytes(BAGGAGE, &[]));
+        let is_whole = list.len() <= room;
+        let list = if is_whole { list } else { Self::members_within(&list, room).into() };
+        if is_whole || !list.is_empty() {
+            // This fails only if there is no room for another entry.
+            let _ = self.insert_whole(BAGGAGE.to_owned(), list, true, most);
+        }
+    }
+
+    /// Returns the members of a comma-separated list that fit into `room` bytes, in their order.
+    #[doc(hidden)]
+    pub fn members_within(list: &[u8], room: usize) -> Vec<u8> {
+        let mut kept = Vec::new();
+        for member in list.split(|byte| *byte == b',').map(<[u8]>::trim_ascii).filter(|member| !member.is_empty()) {
+            if kept.len() + member.len() <= room {
+                kept.extend_from_slice(member);
+                kept.push(b',');
+            }
+        }
+        kept.pop();
+        kept
+    }
+
+    fn insert_whole(&mut self, name: String, value: Bytes, is_propagated: bool, most: usize) -> Result<(), RpcError> {
         let before = self.get(&name).map_or(0, |value| entry_bytes(&name, value));
         let bytes = self.bytes() - before + entry_bytes(&name, &value);
         if bytes > most {
@@ -503,6 +555,39 @@ mod tests {
         }
         let sent = metadata(&[("token", "secret")]).with_propagated(&handler);
         assert_eq!((sent.text("token"), sent.len()), (Some("secret"), Metadata::MAX_ENTRIES));
+    }
+
+    #[test]
+    fn baggage_gets_the_room_that_other_entries_leave() {
+        let large = format!("b={}", "x".repeat(Metadata::MAX_BYTES - 20));
+        let list = format!("a=1,{large},c=3");
+        let mut full = Metadata::new();
+        full.insert_propagated(BAGGAGE, format!("{list},d=4")).expect("shortened");
+        assert_eq!((full.text(BAGGAGE), full.encode().len()), (Some(&*list), Metadata::MAX_BYTES));
+
+        let unchanged = full.clone();
+        full.insert("token", vec![0; Metadata::MAX_BYTES]).expect_err("too much, even without baggage");
+        assert_eq!(full, unchanged);
+        full.insert_propagated("traceparent", "7").expect("displaces a member");
+        assert_eq!((full.text(BAGGAGE), full.text("traceparent")), (Some("a=1,c=3"), Some("7")));
+        assert!(full.is_propagated(BAGGAGE));
+    }
+
+    #[test]
+    fn inherited_baggage_does_not_displace_the_trace_context() {
+        let mut handler = Metadata::new();
+        handler.insert_propagated(BAGGAGE, format!("a=1,b={}", "x".repeat(8000))).expect("fits");
+        handler.insert_propagated("traceparent", "7".repeat(55)).expect("fits");
+        let sent = metadata(&[("token", &"t".repeat(150))]).with_propagated(&handler);
+        assert_eq!((sent.text(BAGGAGE), sent.get("traceparent")), (Some("a=1"), handler.get("traceparent")));
+
+        let mut own = Metadata::new();
+        for number in 1..Metadata::MAX_ENTRIES {
+            own.insert(number.to_string(), "").expect("fits");
+        }
+        handler.insert_propagated(BAGGAGE, "a=1").expect("fits");
+        let sent = own.with_propagated(&handler);
+        assert_eq!((sent.get(BAGGAGE), sent.get("traceparent")), (None, handler.get("traceparent")));
     }
 
     #[test]

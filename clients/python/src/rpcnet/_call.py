@@ -232,10 +232,17 @@ class Options:
         if not inherited and not added and not callable(self.metadata):
             return self._fixed_fields
         metadata = {**current(self.metadata), **(added or {})}
-        # Entries are not inherited if they would exceed the limits.
         with suppress(ValueError):
             return write_fields(metadata, {**inherited, **self.propagated})
-        return write_fields(metadata, self.propagated)
+        # Entries are not inherited if they would exceed the limits. The short ids of a trace go first.
+        propagated = self.propagated
+        fields = write_fields(metadata, propagated)
+        for name, value in sorted(inherited.items(), key=lambda entry: len(entry[1])):
+            with suppress(ValueError):
+                more = {name: value, **propagated}
+                fields = write_fields(metadata, more)
+                propagated = more
+        return fields
 
 
 def current(source: MetadataSource) -> Metadata:

@@ -87,6 +87,9 @@ _SCHEMA = Struct("<QQ")
 _FIELD = Struct("<BH")
 _LOGIN = Struct("<?H")
 NO_FIELDS = b"\x00"
+_ENTRIES_MAX = 64
+_METADATA_BYTES_MAX = 8192
+_BAGGAGE = "baggage"
 _NAME = re.compile(r"[a-z0-9_.-]{1,64}")
 
 Metadata = Mapping[str, bytes | str]
@@ -185,17 +188,41 @@ def write_fields(metadata: Metadata, propagated: Metadata | None = None, error_c
     if not (metadata or propagated or error_class):
         return NO_FIELDS
     entries = {**(propagated or {}), **metadata}
+    if _BAGGAGE in entries and _BAGGAGE not in metadata:
+        _fit_baggage(entries)
     data = b""
     for name, value in sorted(entries.items()):
         value, mark = value.encode() if isinstance(value, str) else value, 0 if name in metadata else 0x80
         if not _NAME.fullmatch(name):
             raise ValueError(f"invalid metadata name {name!r}: use 1 to 64 characters of a-z 0-9 - _ .")
-        if len(entries) > 64 or len(data) + len(name) + len(value) + 3 > 8192:
+        if len(entries) > _ENTRIES_MAX or len(data) + _entry_size(name, value) > _METADATA_BYTES_MAX:
             raise ValueError("too much metadata: the limits are 64 entries and 8 KiB")
         data += bytes([len(name) | mark]) + name.encode() + len(value).to_bytes(2, "little") + value
     fields = _FIELD.pack(METADATA_FIELD, len(data)) + data if data else b""
     fields += _FIELD.pack(CLASS_FIELD, 1) + bytes([error_class]) if error_class else b""
     return _FIELD.pack(1, len(fields)) + fields
+
+
+def _entry_size(name: str, value: bytes | str) -> int:
+    return len(name) + len(value.encode() if isinstance(value, str) else value) + 3
+
+
+def _fit_baggage(entries: dict[str, bytes | str]) -> None:
+    """Keeps the members of the baggage that fit into the room that the other entries leave."""
+    baggage = entries.pop(_BAGGAGE)
+    baggage = baggage.encode() if isinstance(baggage, str) else baggage
+    room = _METADATA_BYTES_MAX - _entry_size(_BAGGAGE, b"") - sum(_entry_size(*entry) for entry in entries.items())
+    if len(entries) >= _ENTRIES_MAX:
+        return
+    if len(baggage) <= room:
+        entries[_BAGGAGE] = baggage
+        return
+    kept = b""
+    for member in map(bytes.strip, baggage.split(b",")):
+        if member and len(kept) + len(member) <= room:
+            kept += member + b","
+    if kept:
+        entries[_BAGGAGE] = kept[:-1]
 
 
 def with_field(fields: bytes, tag: int, value: bytes) -> bytes:
