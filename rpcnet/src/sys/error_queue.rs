@@ -46,6 +46,19 @@ pub(crate) fn drain(socket: &UdpSocket, report: impl Fn(SocketAddr, &io::Error))
     }
 }
 
+/// Returns whether `error` may report an ICMP message other than an unreachable port, host or network, such as
+/// "fragmentation needed". A socket with a queue fails its next send with it, whatever the destination is.
+#[cfg(linux)]
+pub(crate) fn is_other_icmp_error(error: &io::Error) -> bool {
+    use libc::{EACCES, EHOSTDOWN, EMSGSIZE, ENONET, ENOPROTOOPT, EOPNOTSUPP, EPROTO};
+    matches!(error.raw_os_error(), Some(EACCES | EHOSTDOWN | EMSGSIZE | ENONET | ENOPROTOOPT | EOPNOTSUPP | EPROTO))
+}
+
+#[cfg(not(linux))]
+pub(crate) fn is_other_icmp_error(_: &io::Error) -> bool {
+    false
+}
+
 #[cfg(not(linux))]
 pub(crate) fn open(_: &UdpSocket) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())

@@ -22,6 +22,7 @@ use super::{
 use crate::sys::{
     Readiness,
     datagrams::{self, RECEIVES_BATCHES, SENDS_BATCHES, SENDS_ECN},
+    error_queue,
 };
 
 /// A socket that is registered with tokio.
@@ -164,20 +165,11 @@ impl RawSocket {
             segment_size: (batch.segments > 1).then_some(batch.segment_bytes),
             src_ip: names_source.then_some(local_ip),
         };
-        let send = || {
+        let sent = send_past_earlier_errors(|| {
             let sent =
                 transmit.src_ip.and_then(|source| datagrams::send_from(source, &self.system, destination, bytes));
             sent.unwrap_or_else(|| self.state.try_send((&*self.system).into(), &transmit))
-        };
-        let mut sent = send();
-        for _ in 0..ERRORS_BEFORE_MAX {
-            match &sent {
-                // This may be the error of an earlier packet, which the system reports to the next call. In that case,
-                // nothing was sent.
-                Err(error) if BY_ICMP.contains(&error.kind()) => sent = send(),
-                _ => break,
-            }
-        }
+        });
         // Some errors are not reported to the peer's connections: the system may have rejected a batch only because it
         // does not support batches, and a refusal may concern a packet to another peer.
         if let Err(error) = &sent
@@ -188,6 +180,19 @@ impl RawSocket {
         }
         sent
     }
+}
+
+/// Repeats `send` while its error may be that of an earlier packet, which the system reports to the next call. In that
+/// case, nothing was sent.
+#[inline]
+pub(super) fn send_past_earlier_errors(mut send: impl FnMut() -> io::Result<()>) -> io::Result<()> {
+    for _ in 0..ERRORS_BEFORE_MAX {
+        match send() {
+            Err(error) if BY_ICMP.contains(&error.kind()) || error_queue::is_other_icmp_error(&error) => {}
+            sent => return sent,
+        }
+    }
+    send()
 }
 
 /// The number of consecutive failures after which the receiver waits for the next event instead of trying again. An

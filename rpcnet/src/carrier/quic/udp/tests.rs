@@ -297,3 +297,19 @@ async fn unsendable_packet_is_reported_as_unreachable() {
     send(&socket, socket.local_addr(), peer, 1, &[1]).expect_err("not sent");
     assert!(refusals.unreachable().await.raw_os_error().is_some());
 }
+
+#[cfg(linux)]
+#[test]
+fn packet_is_sent_again_after_the_icmp_error_of_an_earlier_one() {
+    use nix::libc::{EACCES, EAGAIN, ECONNREFUSED, EMSGSIZE, EPROTO};
+
+    let is_sent_after = |code, failures| {
+        let mut errors = std::iter::repeat_n(code, failures).map(io::Error::from_raw_os_error);
+        super::socket::send_past_earlier_errors(|| errors.next().map_or(Ok(()), Err)).is_ok()
+    };
+    for code in [ECONNREFUSED, EMSGSIZE, EACCES, EPROTO] {
+        assert!(is_sent_after(code, 2), "error {code}");
+        assert!(!is_sent_after(code, 3), "the packet's own error {code}");
+    }
+    assert!(!is_sent_after(EAGAIN, 1));
+}
