@@ -27,7 +27,7 @@ const THREAD_LEVELS: u16 = 32;
 /// The factor by which each further stack has room for more levels.
 const STACK_GROWTH: u16 = 8;
 
-/// The size of a value's own stack, for each level. Only the used part takes memory.
+/// The size of a value's own stack, for each level. Only the used part takes memory, but Windows commits all of it.
 const OWN_STACK_BYTES_PER_LEVEL: usize = 64 * 1024;
 
 /// The stack that decoding may use for each permitted level. Handlers follow a value by recursion too, on the stack of
