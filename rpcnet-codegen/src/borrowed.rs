@@ -2,7 +2,7 @@
 
 use proc_macro2::Span;
 use syn::visit_mut::{self, VisitMut};
-use syn::{Lifetime, Path, Type, TypeBareFn, TypeReference};
+use syn::{Lifetime, Path, Type, TypeFnPtr, TypeReference};
 
 use crate::stream;
 
@@ -91,7 +91,7 @@ pub(crate) fn with_lifetime(ty: &Type, name: &str) -> Type {
             visit_mut::visit_type_reference_mut(self, reference);
         }
 
-        fn visit_type_bare_fn_mut(&mut self, _: &mut TypeBareFn) {}
+        fn visit_type_fn_ptr_mut(&mut self, _: &mut TypeFnPtr) {}
     }
 
     let mut ty = ty.clone();

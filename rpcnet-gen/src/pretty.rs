@@ -10,12 +10,15 @@ const LONG_STRING: usize = 100;
 /// Formats a file, with empty lines between items of more than one line. Returns unformatted code if it cannot be
 /// parsed.
 pub(crate) fn file(tokens: &TokenStream) -> String {
-    let Ok(File { shebang, attrs, items }) = syn::parse2(tokens.clone()) else { return format!("\n{tokens}\n") };
-    let mut text = format!("\n{}", prettyplease::unparse(&File { shebang, attrs, items: Vec::new() }));
+    let Ok(File { shebang, frontmatter, attrs, items }) = syn::parse2(tokens.clone()) else {
+        return format!("\n{tokens}\n");
+    };
+    let mut text = format!("\n{}", prettyplease::unparse(&File { shebang, frontmatter, attrs, items: Vec::new() }));
     let mut was_line = false;
     for item in items {
-        let item = macro_with_items(&item)
-            .unwrap_or_else(|| prettyplease::unparse(&File { shebang: None, attrs: Vec::new(), items: vec![item] }));
+        let item = macro_with_items(&item).unwrap_or_else(|| {
+            prettyplease::unparse(&File { shebang: None, frontmatter: None, attrs: Vec::new(), items: vec![item] })
+        });
         let is_line = item.trim_end().lines().count() == 1;
         if !(was_line && is_line) {
             text.push('\n');

@@ -3,7 +3,9 @@
 use quote::{ToTokens, format_ident};
 use syn::ext::IdentExt;
 use syn::punctuated::Punctuated;
-use syn::{Attribute, FnArg, GenericParam, Meta, Receiver, Signature, Token, TypeParamBound, WherePredicate};
+use syn::{
+    Attribute, FnArg, GenericParam, Meta, Receiver, ReceiverKind, Signature, Token, TypeParamBound, WherePredicate,
+};
 
 use super::{OR_SKIP, to_source};
 use crate::attributes::conditional_metas;
@@ -90,7 +92,7 @@ fn wire_name(attribute: &Attribute) -> Option<String> {
 fn qualified_method(signature: &Signature, errors: &mut Errors) {
     let qualifiers = [
         signature.constness.map(ToTokens::into_token_stream),
-        signature.unsafety.map(ToTokens::into_token_stream),
+        Some(signature.safety.to_token_stream()).filter(|safety| !safety.is_empty()),
         signature.abi.as_ref().map(ToTokens::to_token_stream),
     ];
     for qualifier in qualifiers.into_iter().flatten() {
@@ -175,11 +177,13 @@ fn receiver_by_value(signature: &Signature, errors: &mut Errors) {
         let message =
             "concurrent calls share the handler: write `&self`, and use a `Mutex` or an atomic for mutable state";
         errors.at(receiver, message);
-    } else if let Some(lifetime) = receiver.lifetime().filter(|lifetime| lifetime.ident == "static") {
+    } else if let ReceiverKind::Reference(_, Some(lifetime), _) = &receiver.kind
+        && lifetime.ident == "static"
+    {
         errors.at(lifetime, "a call borrows the handler only until it ends: write `&self`");
     }
 }
 
 fn is_shared_reference(receiver: &Receiver) -> bool {
-    receiver.colon_token.is_none() && receiver.reference.is_some() && receiver.mutability.is_none()
+    matches!(receiver.kind, ReceiverKind::Reference(_, _, None))
 }

@@ -39,7 +39,7 @@ fn unsafe_trait(original: &ItemTrait, errors: &mut Errors) {
     if let Some(qualifier) = original.unsafety {
         errors.at(qualifier, "a service cannot be an unsafe trait: remove `unsafe`");
     }
-    if let Some(qualifier) = original.auto_token {
+    if let Some(qualifier) = original.modifiers.auto_token {
         errors.at(qualifier, "a service cannot be an auto trait: remove `auto`");
     }
 }

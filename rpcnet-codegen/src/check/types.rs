@@ -4,7 +4,7 @@ use proc_macro2::TokenStream;
 use quote::ToTokens;
 use syn::visit::{self, Visit};
 use syn::{
-    GenericArgument, Lifetime, Path, PathSegment, Type, TypeBareFn, TypeImplTrait, TypeInfer, TypePath, TypePtr,
+    GenericArgument, Lifetime, Path, PathSegment, Type, TypeFnPtr, TypeImplTrait, TypeInfer, TypePath, TypePtr,
     TypeReference, TypeTraitObject,
 };
 
@@ -161,7 +161,7 @@ impl<'ast> Visit<'ast> for Finder {
         self.found.push(Unsupported::Pointer(pointer.to_token_stream()));
     }
 
-    fn visit_type_bare_fn(&mut self, pointer: &'ast TypeBareFn) {
+    fn visit_type_fn_ptr(&mut self, pointer: &'ast TypeFnPtr) {
         self.found.push(Unsupported::Pointer(pointer.to_token_stream()));
     }
 

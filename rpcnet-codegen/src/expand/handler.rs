@@ -92,7 +92,7 @@ fn hint(attributes: &[Attribute]) -> Option<TokenStream> {
 fn signature(private: &TokenStream, method: &Method) -> TokenStream {
     let attributes = &method.attributes.kept;
     let signature = &method.original.sig;
-    let Signature { unsafety, fn_token, ident, generics, inputs, .. } = signature;
+    let Signature { safety, fn_token, ident, generics, inputs, .. } = signature;
     let clause = &generics.where_clause;
     let end = default_body(private, method).unwrap_or_else(|| method.original.semi_token.to_token_stream());
     // If a handler's future is not `Send`, rustc's error points to this method.
@@ -107,7 +107,7 @@ fn signature(private: &TokenStream, method: &Method) -> TokenStream {
     let future = quote_spanned!(span=> #opaque #private::Send + #private::Future<Output = #output #close);
     quote! {
         #(#attributes)*
-        #unsafety #fn_token #ident #generics(#inputs) -> #future #clause #end
+        #safety #fn_token #ident #generics(#inputs) -> #future #clause #end
     }
 }
 
