@@ -20,19 +20,12 @@ pub fn to_metadata(headers: Vec<(String, Vec<u8>)>, bytes_max: usize) -> Result<
         if name == "tracestate" && has_parent && metadata.get("traceparent").is_none() {
             continue;
         }
-        // Baggage needs no reserve, because the metadata shortens it for other entries.
-        if name == "baggage" {
-            if !value.is_empty() {
-                metadata.insert_within(name, value.into(), true, bytes_max)?;
-            }
-            continue;
-        }
         let room = free.saturating_sub(name.len());
         let is_long_list = value.len() > room && LISTS.contains(&name.as_str());
         let value = if is_long_list { Metadata::members_within(&value, room) } else { value };
         if (1..=room).contains(&value.len()) {
             free = room - value.len();
-            let is_propagated = name.starts_with("trace");
+            let is_propagated = name.starts_with("trace") || name == "baggage";
             // This fails only if the metadata has too many entries.
             let _ = metadata.insert_within(name, value.into(), is_propagated, bytes_max);
         }

@@ -67,13 +67,6 @@ mod tests {
     }
 
     #[test]
-    fn baggage_can_fill_the_metadata() {
-        let list = format!("a={}", "v".repeat(8100));
-        let metadata = forward(&[("traceparent", PARENT), ("baggage", &format!("{list},{list}"))]).expect("telemetry");
-        assert_eq!((metadata.text("traceparent"), metadata.text("baggage")), (Some(PARENT), Some(&*list)));
-    }
-
-    #[test]
     fn long_lists_lose_whole_members_and_leave_room_for_interceptors() {
         let members: Vec<_> = (0..32).map(|key| format!("k{key}={}", "v".repeat(256))).collect();
         let list = members.join(", ");

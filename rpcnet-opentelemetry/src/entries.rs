@@ -32,17 +32,17 @@ pub(crate) fn replace(propagator: &dyn TextMapPropagator, context: &Context, met
     // The ids are short, so large entries cannot displace them.
     entries.sort_by_key(|(_, value)| value.len());
     for (name, value) in entries {
-        let others = metadata.iter().filter(|(name, _)| *name != BAGGAGE);
-        let used: usize = others.map(|(name, value)| name.len() + value.len()).sum();
-        let leaves_reserve = used + name.len() + value.len() + RESERVED_BYTES <= Metadata::MAX_BYTES;
-        if name == BAGGAGE || value.len() <= IDS_BYTES_MAX || leaves_reserve {
+        let used: usize = metadata.iter().map(|(name, value)| name.len() + value.len()).sum();
+        let room = Metadata::MAX_BYTES.saturating_sub(used + name.len() + RESERVED_BYTES).max(IDS_BYTES_MAX);
+        let mut value = value.into_bytes();
+        if name == "baggage" && value.len() > room {
+            value = Metadata::members_within(&value, room);
+        }
+        if (1..=room).contains(&value.len()) {
             let _ = metadata.insert_propagated(name, value);
         }
     }
 }
-
-/// The entry that needs no reserve, because the metadata shortens it for other entries.
-const BAGGAGE: &str = "baggage";
 
 /// The size up to which an entry may use the reserve.
 const IDS_BYTES_MAX: usize = 128;

@@ -192,13 +192,14 @@ async fn large_baggage_leaves_room_for_the_trace_and_a_token() {
 }
 
 #[tokio::test]
-async fn baggage_can_fill_the_metadata() {
+async fn large_baggage_loses_only_the_members_that_do_not_fit() {
     let (exported, _guard) = Exported::start();
     let (_server, connection) = serve(None).await;
     let client = StockClient::new(connection.with_interceptor(trace_calls()));
     let request = info_span!("request");
-    let tenant = "x".repeat(8100);
-    request.set_parent(Context::new().with_baggage([KeyValue::new("tenant", tenant.clone())])).expect("a new span");
+    let tenant = "x".repeat(1000);
+    let baggage = [KeyValue::new("tenant", tenant.clone()), KeyValue::new("large", "x".repeat(6500))];
+    request.set_parent(Context::new().with_baggage(baggage)).expect("a new span");
     assert_eq!(async { client.context().await }.instrument(request).await.expect("a response"), (Some(tenant), None));
     assert_chain(&exported.take(), &["request", "Stock.context", "Stock.context"]);
 }

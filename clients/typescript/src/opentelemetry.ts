@@ -37,11 +37,14 @@ function propagated(text: string): Flagged {
 /** The encoded size of the entry `baggage` without its value. */
 const BAGGAGE_OVERHEAD_BYTES = 10;
 
+/** Servers up to 0.2.3 do not shorten baggage for the entries that their interceptors add. */
+const RESERVED_BYTES = 2048;
+
 /** Returns baggage that loses whole members if the other entries leave too little room. */
 function baggage(list: string): Flagged {
   const whole = propagated(list);
   whole.fit = (free) => {
-    let room = free - BAGGAGE_OVERHEAD_BYTES;
+    let room = free - RESERVED_BYTES - BAGGAGE_OVERHEAD_BYTES;
     if (whole.length <= room) return whole;
     const kept = [];
     for (const member of list.split(",").map((member) => member.trim())) {

@@ -34,7 +34,7 @@ export async function calls_have_spans_and_carry_the_trace_and_its_baggage() {
 
 export async function baggage_gets_the_room_that_other_entries_leave() {
   const traceparent = "7".repeat(55);
-  const members = `a=1,b=${"x".repeat(8103)},c=3`;
+  const members = `a=1,b=${"x".repeat(8103 - 2048)},c=3`;
   const inject = (_, entries) => Object.assign(entries, { traceparent, baggage: `${members},d=4` });
   const interceptors = [traceCalls({ ...api, propagation: { inject } })];
   let received;
