@@ -95,8 +95,9 @@ impl<C: Clone> Ledger<C> {
         let standing = self.standing(connection);
         let more = claim.bytes - held;
         if standing.share_has(claim, until, more) {
-            // The message that overfills the shares takes the turn, so that its line exceeds them only once.
-            let takes_turn = standing.overfills_shares(more) && self.is_turn_free(claim.line);
+            // The request that overfills the shares takes the turn, so that its line exceeds them only once.
+            let takes_turn =
+                claim.line.usage == Use::Request && standing.overfills_shares(more) && self.is_turn_free(claim.line);
             Some(if takes_turn { Source::Turn } else { Source::Share })
         } else if standing.reserve_has(claim, claim.likely_bytes.saturating_sub(held)) {
             Some(Source::Reserve)
