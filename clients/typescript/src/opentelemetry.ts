@@ -44,7 +44,8 @@ const RESERVED_BYTES = 2048;
 function baggage(list: string): Flagged {
   const whole = propagated(list);
   whole.fit = (free) => {
-    let room = free - RESERVED_BYTES - BAGGAGE_OVERHEAD_BYTES;
+    const most = free - BAGGAGE_OVERHEAD_BYTES;
+    let room = Math.max(most - RESERVED_BYTES, Math.min(most, ENTRY_LENGTH_MAX));
     if (whole.length <= room) return whole;
     const kept = [];
     for (const member of list.split(",").map((member) => member.trim())) {

@@ -44,6 +44,7 @@ export async function baggage_gets_the_room_that_other_entries_leave() {
   for (const [metadata, baggage] of [
     [{}, members],
     [{ token: "secret" }, "a=1,c=3,d=4"],
+    [{ token: "t".repeat(7000) }, "a=1,c=3,d=4"],
     [manyEntries, undefined],
   ]) {
     await calls.echo({ data: new Uint8Array(1) }, { metadata });

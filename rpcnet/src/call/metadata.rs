@@ -281,7 +281,8 @@ impl Metadata {
         self.entries.is_none()
     }
 
-    /// Adds the propagated entries of the calling handler's metadata. The values of `self` take precedence.
+    /// Adds the propagated entries of the calling handler's metadata. The values of `self` take precedence,
+    /// except that its baggage gets only the room that the others leave.
     ///
     /// Omits entries that would exceed the limits, because a client could otherwise make the handler's calls fail.
     pub(crate) fn with_propagated(mut self, handler: &Self) -> Self {
