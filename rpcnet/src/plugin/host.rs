@@ -1,11 +1,11 @@
 //! Starts a plugin, and turns its pipes and its end into a byte stream.
 
 use std::{
-    future::{pending, ready},
+    future::ready,
     io::{self, Write},
     path::Path,
     pin::Pin,
-    process::{ExitStatus, Stdio},
+    process::Stdio,
     task::{Context, Poll},
     time::Duration,
 };
@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite},
     process::{ChildStdin, ChildStdout, Command},
+    runtime::Handle,
     time::{sleep, timeout},
 };
 use tokio_util::io::StreamReader;
@@ -61,6 +62,9 @@ impl Target {
 
     /// Creates a target like [`Target::plugin`], whose plugin has the time `grace` to exit. Requires the feature
     /// `plugin`.
+    ///
+    /// The plugin learns this time from the variable `_RPCNET_PLUGIN_GRACE_MS`. If a program such as `ssh`, `sudo` or
+    /// `docker run` starts it, pass the variable on, or the plugin exits after 5 s.
     pub fn plugin_with_grace_period(command: impl Into<Command>, grace: Duration) -> Self {
         let grace = grace.min(TIMEOUT_MAX);
         let mut command = command.into();
@@ -90,8 +94,22 @@ fn start(
     *slot.0.lock() = Some(process.clone());
     let input = Input { stdin, process: process.clone() };
     let output = Output { process, stdout: stdout.ok_or(io::ErrorKind::BrokenPipe)?, buffer: BytesMut::new() };
-    let data = try_unfold(output, async |mut output| io::Result::Ok(Some((output.next().await?, output))));
+    let data = try_unfold(KeptOpen(Some(output)), async |mut kept| match &mut kept.0 {
+        Some(output) => io::Result::Ok(Some((output.next().await?, kept))),
+        None => Ok(None),
+    });
     Ok(tokio::io::join(StreamReader::new(data), input))
+}
+
+/// Reads the output to its end also after the connection has closed. A plugin that prints to a closed pipe panics.
+struct KeptOpen(Option<Output>);
+
+impl Drop for KeptOpen {
+    fn drop(&mut self) {
+        if let (Some(mut output), Ok(runtime)) = (self.0.take(), Handle::try_current()) {
+            runtime.spawn(async move { while output.next().await.is_ok() {} });
+        }
+    }
 }
 
 struct Output {
@@ -119,10 +137,7 @@ impl Output {
     async fn read(&mut self) -> io::Result<usize> {
         self.buffer.reserve(chunks::DATA_BYTES_MAX);
         let exited = async {
-            // Ctrl-C ends a shell script, while the plugin that it has started continues.
-            if self.process.wait().await.is_some_and(is_by_ctrl_c) {
-                pending::<()>().await;
-            }
+            self.process.wait().await;
             sleep(LAST_OUTPUT_TIME).await;
         };
         tokio::select! {
@@ -133,24 +148,13 @@ impl Output {
     }
 
     async fn explain_end(&mut self) -> io::Error {
+        self.process.on_end_of_output();
         match timeout(EXIT_TIME, self.process.wait()).await {
             Ok(Some(status)) => io::Error::other(format!("the plugin has ended ({status})")),
             Ok(None) => io::Error::other("the plugin has ended with an unknown status"),
             Err(_) => io::Error::other("the plugin has closed its standard output"),
         }
     }
-}
-
-#[cfg(unix)]
-fn is_by_ctrl_c(status: ExitStatus) -> bool {
-    use std::os::unix::process::ExitStatusExt;
-
-    status.signal() == Some(tokio::signal::unix::SignalKind::interrupt().as_raw_value())
-}
-
-#[cfg(not(unix))]
-fn is_by_ctrl_c(_: ExitStatus) -> bool {
-    false
 }
 
 fn text_in_message(_: TextInChunk) -> io::Error {

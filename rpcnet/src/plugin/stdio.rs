@@ -7,7 +7,10 @@ use std::{
     env,
     io::{self, IsTerminal, Read, Write},
     process,
-    sync::atomic::{AtomicBool, Ordering},
+    sync::{
+        atomic::{AtomicBool, Ordering},
+        mpsc,
+    },
     thread,
     time::Duration,
 };
@@ -122,10 +125,22 @@ fn follow_host(mut input: impl Read, server: UnboundedSender<io::Result<Bytes>>)
     }
     drop(server);
     if hosted.is_some() {
-        let told = env::var(GRACE_VARIABLE).ok().and_then(|millis| millis.parse().ok());
-        thread::sleep(told.map_or(DEFAULT_GRACE_PERIOD, Duration::from_millis));
-        process::exit(1);
+        exit_after_grace_period();
     }
+}
+
+fn exit_after_grace_period() -> ! {
+    let told = env::var(GRACE_VARIABLE).ok().and_then(|millis| millis.parse().ok());
+    let grace = told.map_or(DEFAULT_GRACE_PERIOD, Duration::from_millis);
+    thread::sleep(grace);
+    // The standard error may be locked or full.
+    let (reporting, has_reported) = mpsc::channel::<()>();
+    let _ = thread::Builder::new().spawn(move || {
+        let _ = writeln!(io::stderr(), "the plugin exits: its grace period of {grace:?} is over ({GRACE_VARIABLE})");
+        drop(reporting);
+    });
+    let _ = has_reported.recv_timeout(REPORT_TIME);
+    process::exit(1)
 }
 
 /// Handles Ctrl-C while the result lives. A process group of its own would also keep the signal away, but then `ssh` or
@@ -161,3 +176,6 @@ fn write_chunks(
     }
     Ok(())
 }
+
+/// How long the last line of a plugin may delay its exit.
+const REPORT_TIME: Duration = Duration::from_millis(100);

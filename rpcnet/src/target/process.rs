@@ -5,7 +5,7 @@ use std::{
     fmt,
     future::poll_fn,
     io,
-    pin::Pin,
+    pin::{Pin, pin},
     process::ExitStatus,
     sync::{
         Arc, OnceLock,
@@ -15,6 +15,7 @@ use std::{
     time::Duration,
 };
 
+use futures::{FutureExt, future::FusedFuture};
 use parking_lot::Mutex;
 use tokio::{
     io::{AsyncRead, AsyncReadExt, ReadBuf},
@@ -36,6 +37,7 @@ struct Process {
     released: Latch,
     /// Whether the plugin has announced that it exits within the grace period, also without its host.
     ends_itself: AtomicBool,
+    output_ended: Latch,
     ended: Latch,
     status: OnceLock<ExitStatus>,
     /// The piped standard error, until the host takes it.
@@ -56,6 +58,7 @@ impl PluginProcess {
             program,
             released: Latch::default(),
             ends_itself: AtomicBool::new(false),
+            output_ended: Latch::default(),
             ended: Latch::default(),
             status: OnceLock::new(),
             stderr: Mutex::new(stderr),
@@ -97,6 +100,10 @@ impl PluginProcess {
     /// Starts the grace period.
     pub(crate) fn release(&self) {
         self.0.released.set();
+    }
+
+    pub(crate) fn on_end_of_output(&self) {
+        self.0.output_ended.set();
     }
 
     pub(crate) fn set_ends_itself(&self) {
@@ -143,13 +150,16 @@ impl Supervisor {
 
     async fn wait(&mut self, grace: Duration) {
         let Self { child, process } = self;
-        let overdue = async {
-            process.released.wait().await;
-            sleep(grace).await;
-        };
+        let mut overdue = pin!(
+            async {
+                process.released.wait().await;
+                sleep(grace).await;
+            }
+            .fuse()
+        );
         let status = tokio::select! {
             status = child.wait() => status,
-            () = overdue => {
+            () = &mut overdue => {
                 let advice = "make it exit after `serve_stdio`, or use `Target::plugin_with_grace_period`";
                 tracing::warn!(program = process.program, ?grace, "plugin killed after its grace period: {advice}");
                 let _ = child.start_kill();
@@ -158,6 +168,13 @@ impl Supervisor {
         };
         if let Ok(status) = status {
             process.status.get_or_init(|| status);
+            // Ctrl-C ends a shell script, while the plugin that it has started continues.
+            if is_by_ctrl_c(status) && process.ends_itself.load(Ordering::Relaxed) && !overdue.is_terminated() {
+                tokio::select! {
+                    () = process.output_ended.wait() => {}
+                    () = overdue => {}
+                }
+            }
         }
         process.ended.set();
     }
@@ -171,6 +188,18 @@ impl Drop for Supervisor {
         }
         self.process.ended.set();
     }
+}
+
+#[cfg(unix)]
+fn is_by_ctrl_c(status: ExitStatus) -> bool {
+    use std::os::unix::process::ExitStatusExt;
+
+    status.signal() == Some(tokio::signal::unix::SignalKind::interrupt().as_raw_value())
+}
+
+#[cfg(not(unix))]
+fn is_by_ctrl_c(_: ExitStatus) -> bool {
+    false
 }
 
 const READ_BYTES: usize = 16 * 1024;

@@ -5,11 +5,11 @@
 //! | `return` | returns from `main`, without closing its client |
 //! | `wait` | waits |
 //! | `freeze` | waits, while a handler of the plugin blocks |
-//! | `drain` | waits for Ctrl-C, and prints the response to a later call |
+//! | `drain` | waits for Ctrl-C, prints the response to a later call, and closes its client |
 
 use std::{error::Error, future::pending, process::Command, time::Duration};
 
-use rpcnet::{ClientConfig, Target};
+use rpcnet::{Client, ClientConfig, Target};
 
 use crate::service::PluginClient;
 
@@ -23,7 +23,8 @@ pub(crate) async fn run(mut arguments: impl Iterator<Item = String>) -> Result<(
     let mut command = Command::new(arguments.next().ok_or("no program")?);
     command.args(arguments);
     let target = Target::plugin_with_grace_period(command, GRACE);
-    let plugin = PluginClient::connect(target, ClientConfig::without_tls().build()?).await?;
+    let client = Client::connect(target, ClientConfig::without_tls().build()?).await?;
+    let plugin = PluginClient::new(client.clone());
     match &*ending {
         "freeze" => drop(plugin.with_timeout(SIGNAL_TIME).freeze().await),
         #[cfg(unix)]
@@ -33,6 +34,8 @@ pub(crate) async fn run(mut arguments: impl Iterator<Item = String>) -> Result<(
             ctrl_c.recv().await;
             tokio::time::sleep(SIGNAL_TIME).await;
             println!("{}", plugin.echo("drained".into()).await?);
+            client.close().await;
+            eprintln!("closed");
             return Ok(());
         }
         _ => {}

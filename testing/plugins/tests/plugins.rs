@@ -221,11 +221,11 @@ fn press_ctrl_c(host: &Child) {
 #[cfg(unix)]
 #[tokio::test]
 async fn plugin_survives_ctrl_c_while_its_host_drains() {
-    for command in commands("") {
+    for command in commands("saving") {
         let (host, mut lines, errors) = start_host("drain", &command).await;
         press_ctrl_c(&host);
         assert_eq!(soon(lines.next_line()).await.expect("text").as_deref(), Some("drained"), "{command:?}");
-        assert_eq!(last_words(errors).await.trim(), "the host has gone");
+        assert_eq!(last_words(errors).await, "the host has gone\nclosed\n", "{command:?}");
     }
 }
 
