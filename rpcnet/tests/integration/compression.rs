@@ -91,7 +91,7 @@ async fn invalid_compressed_requests_fail_only_their_call() {
     let (server, identity) = serve(true).await;
     let mut client = RawClient::connect_with_flags(server.local_addr(), &identity, &SUPPORTED).await;
     let bomb = |declared: usize, length: usize| {
-        let mut message = lz4_flex::compress_prepend_size(&vec![0; length]);
+        let mut message = lz4_flex::block::compress_prepend_size(&vec![0; length]);
         message[..4].copy_from_slice(&(declared as u32).to_le_bytes());
         message
     };
