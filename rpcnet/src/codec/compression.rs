@@ -37,7 +37,7 @@ pub(crate) fn original_bytes(message: &[u8], compression: Compression) -> usize 
     match compression {
         Compression::None => message.len(),
         #[cfg(feature = "compression")]
-        Compression::Lz4 => block::uncompressed_size(message).map_or(message.len(), |(bytes, _)| bytes),
+        Compression::Lz4 => split_size(message).map_or(message.len(), |(bytes, _)| bytes),
     }
 }
 
@@ -61,7 +61,7 @@ pub(crate) fn decompress(
         #[cfg(feature = "compression")]
         Compression::Lz4 => {
             let message = message.into_bytes();
-            let (length, block) = block::uncompressed_size(&message).map_err(corrupt)?;
+            let (length, block) = split_size(&message).ok_or_else(|| corrupt("it lacks its size"))?;
             if length > bytes_max {
                 return Err(RpcError::message_too_large(bytes_max));
             }
@@ -72,6 +72,12 @@ pub(crate) fn decompress(
             }
         }
     }
+}
+
+/// Returns the size that a message declares, and its block. lz4_flex would call a huge size corrupt, and not too large.
+#[cfg(feature = "compression")]
+fn split_size(message: &[u8]) -> Option<(usize, &[u8])> {
+    message.split_first_chunk().map(|(size, block)| (u32::from_le_bytes(*size) as usize, block))
 }
 
 #[cfg(feature = "compression")]
