@@ -27,12 +27,14 @@ def main(program: str, restarts: int) -> None:
         def run_commands() -> list[subprocess.CompletedProcess[str]]:
             results = []
             while not is_over.is_set():
-                results.append(subprocess.run([program, "ask", path, "hello"], capture_output=True, text=True))
+                command = [program, "ask", path, "hello"]
+                results.append(subprocess.run(command, check=False, capture_output=True, text=True))
                 completed.release()
             return results
 
         def start_daemon() -> subprocess.Popen[bytes]:
-            daemon = subprocess.Popen(["sh", "-c", ACTIVATE, program], stdin=listener.fileno(), stderr=subprocess.DEVNULL)
+            command = ["sh", "-c", ACTIVATE, program]
+            daemon = subprocess.Popen(command, stdin=listener.fileno(), stderr=subprocess.DEVNULL)
             while completed.acquire(blocking=False):
                 pass
             # Only the commands that were running can have got their response from the previous daemon.

@@ -5,6 +5,7 @@ use std::{
     fmt,
     future::poll_fn,
     io,
+    panic::{AssertUnwindSafe, RefUnwindSafe},
     pin::{Pin, pin},
     process::ExitStatus,
     sync::{
@@ -16,7 +17,7 @@ use std::{
 };
 
 use futures::{FutureExt, future::FusedFuture};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::{
     io::{AsyncRead, AsyncReadExt, ReadBuf},
     process::{Child, ChildStderr},
@@ -42,6 +43,17 @@ struct Process {
     status: OnceLock<ExitStatus>,
     /// The piped standard error, until the host takes it.
     stderr: Mutex<Option<UnreadErrors>>,
+}
+
+/// The place for a client's process. As a trait object, it keeps clippy from rejecting a `Target` as the key of a map.
+pub(crate) trait ProcessCell: Send + Sync + RefUnwindSafe {
+    fn lock(&self) -> MutexGuard<'_, Option<PluginProcess>>;
+}
+
+impl ProcessCell for AssertUnwindSafe<Mutex<Option<PluginProcess>>> {
+    fn lock(&self) -> MutexGuard<'_, Option<PluginProcess>> {
+        self.0.lock()
+    }
 }
 
 struct UnreadErrors {

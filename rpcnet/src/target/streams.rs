@@ -91,10 +91,16 @@ pub(crate) struct Opener {
 }
 
 /// The process that a client has started. It stays empty unless the target is a plugin.
-#[derive(Clone, Default)]
-pub(crate) struct ProcessSlot(
-    #[cfg(plugin)] pub(crate) Arc<AssertUnwindSafe<parking_lot::Mutex<Option<super::PluginProcess>>>>,
-);
+#[derive(Clone)]
+#[cfg_attr(not(plugin), derive(Default))]
+pub(crate) struct ProcessSlot(#[cfg(plugin)] pub(crate) Arc<dyn super::process::ProcessCell>);
+
+#[cfg(plugin)]
+impl Default for ProcessSlot {
+    fn default() -> Self {
+        Self(Arc::new(AssertUnwindSafe(parking_lot::Mutex::new(None))))
+    }
+}
 
 type Open = dyn Fn(&ProcessSlot) -> Opening + Send + Sync;
 type Opening = BoxFuture<'static, io::Result<Pin<Box<dyn ByteStream>>>>;
