@@ -1,4 +1,4 @@
-//! The loop of attempts, and the race between those that run at the same time.
+//! The loop of attempts, and the race between concurrent attempts.
 
 use std::{
     future::{pending, poll_fn},

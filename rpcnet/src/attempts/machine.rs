@@ -5,7 +5,7 @@ use crate::{
     call::{Verdict, retry::resumes},
 };
 
-/// The most attempts that start beside running ones, including those that are not counted. Each of them keeps a little
+/// The maximum number of attempts that start beside running ones, including uncounted attempts. Each keeps a little
 /// memory until no attempt runs.
 const BESIDE_MAX: u32 = 16;
 
@@ -15,7 +15,7 @@ const BESIDE_MAX: u32 = 16;
 pub struct CallAttempts {
     /// Whether the call can be sent again although its handler may have run.
     is_repeatable: bool,
-    /// The number of further attempts that count. Those that reach no handler and are resent do not.
+    /// The number of further attempts that count. A resent attempt has reached no handler, and does not count.
     left: u32,
     /// The number of attempts that were sent and have not ended.
     running: u32,

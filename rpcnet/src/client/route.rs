@@ -30,7 +30,7 @@ pub(super) struct ServerRoute<'a> {
     stage: Stage,
     /// The connection that has failed the call and stayed open. It gets no further attempt.
     failed_on: Weak<Connection>,
-    /// The user for whom a unary call must run. `None` while any may get it.
+    /// The user that owns a unary call. `None` while the call may run as any user.
     owner: Option<CallOwner>,
 }
 

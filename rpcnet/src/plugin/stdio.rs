@@ -111,7 +111,7 @@ fn not_served(step: &str, error: &io::Error) -> RpcError {
 /// Passes the host's bytes on. Ends the process if it outlasts the host's stream by the grace period.
 fn follow_host(mut input: impl Read, server: UnboundedSender<io::Result<Bytes>>) {
     let mut buffer = vec![0; DATA_BYTES_MAX];
-    // A program whose input is empty has no host, and keeps its own life.
+    // A program whose input is empty has no host, so it keeps running.
     let mut hosted = None;
     loop {
         match input.read(&mut buffer) {
