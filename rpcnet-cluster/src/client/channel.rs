@@ -229,6 +229,7 @@ impl ClusterChannel {
         &self.inner.handle
     }
 
+    #[inline]
     pub(super) fn shared(&self) -> &Shared {
         &self.inner.handle.shared
     }
@@ -289,6 +290,7 @@ impl ClusterChannel {
 
     /// Returns the kind of a call for the breakers of methods, or `None` if it has a session. The failures of a session
     /// gather at one worker, also if they are polls that end by their timeout.
+    #[inline]
     pub(super) fn kind_of(&self, method_id: u64, timeout: Duration) -> Option<CallKind> {
         matches!(self.inner.key, Key::None).then(|| CallKind::new(method_id, timeout))
     }

@@ -31,6 +31,7 @@ impl RetryState {
     }
 
     /// Records the start of an attempt, and returns its number.
+    #[inline]
     pub(super) fn begin(&mut self, worker: &Worker) -> u32 {
         self.begun += 1;
         self.remember(worker);

@@ -85,7 +85,8 @@ impl<'a> ClusterRoute<'a> {
     ///
     /// Returns an error if the channel's filter is invalid, or if the call is rejected because the workers refuse most
     /// calls.
-    #[inline]
+    // Inlining this and its helpers saves about 130 instructions of each call.
+    #[inline(always)]
     pub(super) fn new(channel: &'a ClusterChannel, method: &'a str, call: AnyCall<'a>) -> Result<Self, RpcError> {
         let shared = channel.shared();
         let group = &**channel.group()?;

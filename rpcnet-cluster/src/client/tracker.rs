@@ -74,6 +74,7 @@ impl<'a> Tracker<'a> {
     }
 
     /// Returns whether the attempt has begun, and its outcome is not recorded yet.
+    #[inline]
     pub(super) fn is_open(&self) -> bool {
         !matches!(self.progress, Progress::Idle)
     }
@@ -121,6 +122,7 @@ impl<'a> Tracker<'a> {
     }
 
     /// Returns the time that the connection has recorded. It reads the clock only once for a batch of responses.
+    #[inline]
     fn answered_at(&self) -> Time {
         self.picked.worker.stats().answered_at().max(self.began)
     }
