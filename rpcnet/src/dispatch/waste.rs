@@ -109,3 +109,20 @@ impl SlotAdvice {
 
 /// An operator sees the advice for this long after the last waste.
 const ADVICE_TIME: Duration = Duration::from_mins(10);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::timing::logged::Fields;
+
+    #[test]
+    fn advice_is_logged_once() {
+        let (fields, _guard) = Fields::collect();
+        let advice = SlotAdvice::default();
+        for _ in 0..10 * POINTS_MAX {
+            advice.record("Shop.query", Ending::TooLate { time: Duration::from_secs(1) });
+        }
+        let lines = fields.take();
+        assert!(matches!(&lines[..], [line] if line.contains("Shop.query needs slots")), "{lines:?}");
+    }
+}
