@@ -4,8 +4,9 @@
 //! between their requests, which the server echoes between its responses. The delay of an echo is the time that calls
 //! spend in buffers, in both directions. It includes no wait of a handler.
 //!
-//! Nothing is limited until calls keep being lost in these buffers. The connection then keeps only enough calls in
-//! transit to leave no capacity idle. The others wait for their [permits](super::permits), where they are ordered.
+//! Nothing is limited until this delay has grown, and calls keep being lost in these buffers. The connection then keeps
+//! only enough calls in transit to leave no capacity idle. The others wait for their [permits](super::permits), where
+//! they are ordered.
 
 use std::time::Duration;
 
@@ -21,6 +22,8 @@ pub(super) struct Transit {
     unanswered: usize,
     /// The delay of an echo without a queue of this connection. `None` until the server has shown that it echoes marks.
     base: Option<Duration>,
+    /// The delay of the first of the echoes that were late in a row. A queue grows beyond it, and a longer path does not.
+    first_late: Option<Duration>,
     suspicion: Suspicion,
     hold: Option<Hold>,
 }
@@ -101,9 +104,10 @@ impl Transit {
         if self.hold.is_some() || !self.base.is_some_and(|base| is_queue(delay, base)) {
             return;
         }
+        let has_grown = self.first_late.is_some_and(|first| is_queue(delay, first));
         match self.suspicion {
             Suspicion::None => self.suspicion = Suspicion::Loss,
-            Suspicion::Moving(since) if now >= since + NOISE_TIME => {
+            Suspicion::Moving(since) if has_grown && now >= since + NOISE_TIME => {
                 self.suspicion = Suspicion::None;
                 self.hold =
                     Some(Hold { window: None, drain_rate: 0.0, began_at: now, fatal_delay: delay, needed_at: now });
@@ -130,6 +134,7 @@ impl Transit {
         // Without a queue, a longer delay means that the path has changed.
         let base = if mark.is_unloaded { delay } else { self.base.unwrap_or(round_trip).min(delay) };
         self.base = Some(base);
+        self.first_late = is_queue(delay, base).then(|| self.first_late.unwrap_or(delay));
         self.suspicion = match self.suspicion {
             _ if !is_queue(delay, base) => Suspicion::None,
             Suspicion::Loss => Suspicion::Moving(now),
@@ -199,10 +204,15 @@ mod tests {
     }
 
     impl Busy {
-        /// Returns a connection that has had one echo. Two marks then take `delay`, with a loss behind each.
+        /// Returns a connection whose delay has grown to `delay`. Two marks take that long, with a loss behind each.
         fn after_losses(delay: Duration, between_echoes: Duration) -> Self {
+            Self::after_losses_from(delay / 4, delay, between_echoes)
+        }
+
+        fn after_losses_from(first_delay: Duration, delay: Duration, between_echoes: Duration) -> Self {
             let mut busy = Self { transit: Transit::default(), calls: 0, now: Instant::now() };
             busy.round(3, ROUND_TRIP);
+            busy.round(3, first_delay);
             let marks = [1000, 2000].map(|calls| busy.transit.mark(calls, busy.now));
             (busy.calls, busy.now) = (2000, busy.now + delay);
             for mark in marks {
@@ -257,6 +267,14 @@ mod tests {
             tokio::time::advance(2 * UNNEEDED_TIME).await;
             busy.transit.review_hold(has_waiting_calls);
             assert_eq!(busy.transit.window().is_some(), has_waiting_calls);
+        }
+    }
+
+    #[test]
+    fn path_that_becomes_longer_at_once_holds_nothing_back() {
+        // A mark that is under way at that moment is late in one direction only.
+        for first_delay in [TIMEOUT, TIMEOUT / 2] {
+            assert_eq!(Busy::after_losses_from(first_delay, TIMEOUT, NOISE_TIME).transit.limit(), u64::MAX);
         }
     }
 

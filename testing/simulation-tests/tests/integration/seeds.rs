@@ -191,8 +191,9 @@ fn seeds() -> Vec<u64> {
 /// The default number of seeds. Simulating them takes a few seconds.
 const SEEDS: u64 = 8;
 
-/// A slow network with long polls, a burst, and a session whose timeout is too short. Each takes several seconds.
-const ORDINARY_SEEDS: [u64; 3] = [247, 10, 264];
+/// A slow network with long polls, a burst, a session whose timeout is too short, and a slow network on which calls
+/// move between workers. Each takes several seconds.
+const ORDINARY_SEEDS: [u64; 4] = [247, 10, 264, 3_910_133_000];
 
 /// A burst through a director, a broadcast on lanes, and paused downloads beside slow uploads.
 const HEAVY_SEEDS: [u64; 3] = [145, 59, 74];
