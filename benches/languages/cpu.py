@@ -13,8 +13,10 @@ from typing import Any
 
 import arrays
 import grpc
+import items
 import numpy
 import values_pb2 as pb
+from grpc_mirror import ITEMS
 
 import rpcnet
 
@@ -47,6 +49,7 @@ class Case:
     ours: Echo
     theirs: Echo
     expected: Any = None
+    items: int = 1  # The time is divided by this number.
 
 
 class Grpc:
@@ -65,6 +68,9 @@ class Grpc:
         self._blob = method(channel, pb.Blob)
         self._tensor = method(channel, pb.Tensor)
         self._blocking = method(blocking, pb.Blob)
+        blobs = pb.Blob.SerializeToString, pb.Blob.FromString
+        self._repeat: Any = blocking.unary_stream("/Mirror/Repeat", *blobs, _registered_method=True)  # type: ignore[call-arg]
+        self._join: Any = blocking.stream_unary("/Mirror/Join", *blobs, _registered_method=True)  # type: ignore[call-arg]
 
     async def rows(self, rows: list[dict[str, Any]]) -> Any:
         response = await self._rows(pb.Rows(value=[pb.Row(**row) for row in rows]))
@@ -88,6 +94,25 @@ class Grpc:
 
     async def blocking(self, data: bytes) -> Any:
         return self._blocking(pb.Blob(value=data)).value
+
+    async def receive(self, data: bytes) -> int:
+        return sum(len(response.value) for response in self._repeat(pb.Blob(value=data)))
+
+    async def send(self, data: bytes) -> int:
+        return len(self._join(pb.Blob(value=data) for _ in range(ITEMS)).value) * len(data)
+
+
+def stream_cases(ours: items.ItemsBlockingClient, theirs: Grpc) -> list[Case]:
+    async def receive(data: bytes) -> int:
+        return sum(len(response) for response in ours.repeat(data, ITEMS))
+
+    async def send(data: bytes) -> int:
+        return ours.total(data for _ in range(ITEMS))
+
+    return [
+        Case("item of 64 bytes, received by a blocking client", bytes(64), receive, theirs.receive, 64 * ITEMS, ITEMS),
+        Case("the same, sent from a generator", bytes(64), send, theirs.send, 64 * ITEMS, ITEMS),
+    ]
 
 
 def cases(ours: arrays.ArraysClient, ours_blocking: arrays.ArraysBlockingClient, theirs: Grpc) -> list[Case]:
@@ -125,7 +150,7 @@ async def measure(case: Case, echo: Echo, seconds: float) -> float:
     while calls == 0 or time.monotonic() < end:
         await echo(case.value)
         calls += 1
-    return (time.process_time() - start) / calls * 1e6
+    return (time.process_time() - start) / calls / case.items * 1e6
 
 
 async def compare(cases: list[Case], rounds: int, seconds: float) -> None:
@@ -153,7 +178,9 @@ async def main(address: str, ca_file: str, certs: str, rounds: str, seconds: str
     async with rpcnet.Client(*ours) as client, grpc.aio.secure_channel(*theirs) as channel:
         with rpcnet.BlockingClient(*ours) as blocking_client, grpc.secure_channel(*theirs) as blocking_channel:
             stubs = arrays.ArraysClient(client), arrays.ArraysBlockingClient(blocking_client)
-            await compare(cases(*stubs, Grpc(channel, blocking_channel)), int(rounds), float(seconds))
+            peer = Grpc(channel, blocking_channel)
+            streams = stream_cases(items.ItemsBlockingClient(blocking_client), peer)
+            await compare(cases(*stubs, peer) + streams, int(rounds), float(seconds))
     mirror.stdin.close()
     await mirror.wait()
 

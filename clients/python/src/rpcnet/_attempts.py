@@ -3,8 +3,9 @@
 import asyncio
 import threading
 from abc import ABC, abstractmethod
-from collections.abc import AsyncGenerator, AsyncIterable, Awaitable, Collection, Iterable
+from collections.abc import Awaitable, Callable
 from contextlib import ExitStack
+from functools import partial
 from math import inf
 from time import monotonic
 from typing import Any
@@ -17,11 +18,10 @@ from ._errors import ErrorKind, Executed, RpcError, Status, Violation, expired, 
 from ._lane import Request
 from ._permits import Permits
 from ._sharing import Message
-from ._threads import WorkThread
+from ._source import Requests, Source
 from ._watch import Health
 from .codec import Codec
 
-Requests = AsyncIterable[Any] | Iterable[Any]
 Consumer = asyncio.Task[Any] | threading.Thread | None
 # Requests that are ready within this time share a write.
 _COALESCING_TIME = 0.001
@@ -266,7 +266,7 @@ class StreamAttempt(Attempt):
         kinds = (expected, wire.RESPONSE, wire.PROBE) if credits else (expected, wire.RESPONSE)
         try:
             kind, payload = await reader.read(*kinds)
-            # Nothing reads ahead of the application, so it has taken all items before a probe.
+            # Only the application makes this read, so it has taken all items before a probe.
             while kind == wire.PROBE and credits:
                 credits.answer_probe(reader.stream)
                 kind, payload = await reader.read(*kinds)
@@ -286,6 +286,15 @@ class StreamAttempt(Attempt):
                 raise
         raise self._failure
 
+    @property
+    def failure(self) -> BaseException | None:
+        """The reason why this end has cancelled the call."""
+        return self._failure
+
+    def take_arrived(self, count_max: int, take: Callable[[bytes], None]) -> None:
+        """See `Reader.take_arrived`. The stream of responses must have started."""
+        self._reader.take_arrived(count_max, take)
+
     async def _read_response(self, head: bytes) -> bytes:
         _, status = wire.unpack(wire.RESPONSE_HEAD, head)
         fields, _ = wire.read_fields(head, wire.RESPONSE_HEAD.size)
@@ -300,16 +309,12 @@ class StreamAttempt(Attempt):
         """An exception of their source cancels the call, and reaches the caller."""
         call = self.call
         stream = self._reader.stream
-        requests = self._requests
-        flush_at = -inf
+        source = Source(partial(self._encode_request, codec), self._write_message)
         try:
-            async for request in requests if isinstance(requests, AsyncIterable) else _asynchronous(requests):
-                message = call.method.encode(codec, request)
-                self.connection.check_size(message)
-                self._write_message(message)
-                if monotonic() >= flush_at:
-                    await stream.flush(len(message))
-                    flush_at = monotonic() + _COALESCING_TIME
+            async for size in source.write_all(self._requests):
+                if monotonic() >= source.flush_at:
+                    await stream.flush(size)
+                    source.flush_at = monotonic() + _COALESCING_TIME
                     # The timer needs several iterations of the loop, and a further request could block each of them.
                     if monotonic() >= call.deadline:
                         return
@@ -332,6 +337,11 @@ class StreamAttempt(Attempt):
             raise
         except BaseException as error:  # noqa: BLE001 - the caller raises it.
             self._fail(error)
+
+    def _encode_request(self, codec: Codec, request: object) -> Message:
+        message = self.call.method.encode(codec, request)
+        self.connection.check_size(message)
+        return message
 
     def _expire_at(self, deadline: float) -> None:
         self._deadline = deadline
@@ -380,14 +390,3 @@ def ignore_error(future: asyncio.Future[Any]) -> None:
     """Keeps asyncio from logging the error of a completed future that nobody awaits."""
     if not future.cancelled():
         future.exception()
-
-
-async def _asynchronous(requests: Iterable[Any]) -> AsyncGenerator[Any, None]:
-    """Reads a built-in collection directly. Any other iterable may block, so a thread reads it."""
-    if isinstance(requests, Collection) and type(requests).__module__ == "builtins":
-        for request in requests:
-            yield request
-        return
-    with WorkThread() as thread:
-        async for request in thread.iterate(requests):
-            yield request

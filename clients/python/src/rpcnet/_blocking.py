@@ -20,6 +20,8 @@ from ._reconnect import Reconnector
 from ._streaming import ResponseStream
 
 T = TypeVar("T")
+# The number of further items that a read decodes if they have arrived. A change of threads costs as much as 30 of them.
+_ITEMS_AHEAD = 64
 
 
 class BlockingClient:
@@ -103,6 +105,9 @@ class BlockingStream(Iterator[T]):
         self._client = client
         self._background = Background.current()
         self.stream = stream
+        # With gevent, the loop runs only while the reader waits for it.
+        if self._background.can_run_here or sys.platform == "win32":
+            stream._responses.ahead_max = _ITEMS_AHEAD
 
     def __enter__(self) -> Self:
         self._run(self.stream._responses.enter(threading.current_thread()), Executed.NO)
@@ -121,6 +126,12 @@ class BlockingStream(Iterator[T]):
 
     def next(self, timeout: float | None = None) -> T:
         """Returns the next item. Raises `ReadTimeout` if there is none within `timeout` seconds, and keeps the call."""
+        self._check(Executed.MAYBE)
+        if timeout is None or timeout >= 0:
+            try:
+                return self.stream._responses.take_ahead(threading.current_thread())
+            except IndexError:
+                pass
         try:
             item: T = self._run(self.stream._responses.next(threading.current_thread(), timeout), Executed.MAYBE)
         except StopAsyncIteration:
@@ -128,16 +139,20 @@ class BlockingStream(Iterator[T]):
         return item
 
     def _run(self, step: Coroutine[Any, Any, Any], executed: Executed) -> Any:
-        if self._client._is_closed:
+        try:
+            self._check(executed)
+        except RpcError:
             step.close()
+            raise
+        return self._background.run(step)
+
+    def _check(self, executed: Executed) -> None:
+        if self._client._is_closed:
             raise closed(executed)
         if sys.is_finalizing():
-            step.close()
             raise exiting().with_executed(executed)
         if self._background is not Background.current():
-            step.close()
             raise RpcError(ErrorKind.CONFIGURATION, executed, "the stream was created before a fork: make a new call")
-        return self._background.run(step)
 
 
 class BlockingStub(BaseStub[BlockingClient]):

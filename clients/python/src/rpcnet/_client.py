@@ -7,7 +7,7 @@ from copy import copy
 from functools import partial
 from typing import Generic, Self, TypeVar
 
-from ._attempts import Consumer, Requests, unary_attempt
+from ._attempts import Consumer, unary_attempt
 from ._call import Call, MetadataSource, Method, Options, Service, current
 from ._calling import perform
 from ._config import Config
@@ -19,6 +19,7 @@ from ._interceptors import Chain, Interceptor
 from ._links import Links
 from ._owner import Owner
 from ._reconnect import Reconnector
+from ._source import Requests
 from ._streaming import ResponseStream
 from ._target import Target
 from ._yielding import yield_if_unsent

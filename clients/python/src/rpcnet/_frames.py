@@ -1,7 +1,7 @@
 """The frames of rpcnet/1, as docs/WIRE.md defines them."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from struct import Struct
 from typing import Any
@@ -325,6 +325,24 @@ class Reader:
         payload = bytes(inbox[_PREFIX_BYTES:end])
         self.stream.consume(end)
         return payload
+
+    def take_arrived(self, count_max: int, take: Callable[[bytes], None]) -> None:
+        """Passes on the next messages that have arrived within one part's size. If `take` raises, its message stays."""
+        inbox = self.stream.inbox
+        limit = min(len(inbox), PART_BYTES, self._bytes_max)
+        start = 0
+        try:
+            for _ in range(count_max):
+                if start + _PREFIX_BYTES > limit or inbox[start] != MESSAGE:
+                    return
+                end = start + _PREFIX_BYTES + (U32.unpack_from(inbox, start)[0] >> 8)
+                if end > limit:
+                    return
+                take(bytes(inbox[start + _PREFIX_BYTES : end]))
+                start = end
+        finally:
+            if start:
+                self.stream.consume(start)
 
     def _frame_size(self) -> int:
         inbox = self.stream.inbox

@@ -1,13 +1,15 @@
 """Reads the responses of a call, and resumes them."""
 
 import asyncio
+from collections import deque
 from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import suppress
 from functools import partial
 from time import monotonic
 from typing import Generic, NoReturn, Self, TypeVar
 
 from . import _frames as wire
-from ._attempts import Consumer, Requests, StreamAttempt, ignore_error
+from ._attempts import Consumer, StreamAttempt, ignore_error
 from ._call import Call
 from ._calling import perform
 from ._errors import ErrorKind, Executed, ReadTimeout, RpcError, closed, expired, other_loop
@@ -18,6 +20,7 @@ from ._owner import Owner
 from ._reconnect import Reconnector
 from ._retry import resumes_after
 from ._signal import jitter, wait
+from ._source import Requests
 from ._threads import call_soon
 from ._yielding import TimeSlice, yield_if_unsent
 
@@ -100,6 +103,9 @@ class _Responses(Generic[T_co]):
         # A read with a timeout is a task, which outlasts the timeout. The next reader takes its result.
         self._pending: asyncio.Task[T_co] | None = None
         self._turn = asyncio.Lock()
+        # The items that were decoded together with an earlier one, and the limit of their number.
+        self._ahead: deque[T_co] = deque()
+        self.ahead_max = 0
         self._slice = TimeSlice()
         self._has_ended = False
         self._failure: Exception | None = None  # Why the stream is incomplete. Each further read raises it.
@@ -139,6 +145,14 @@ class _Responses(Generic[T_co]):
             if self._pending:
                 return await self._take_pending(self._pending, consumer, None)
             return await self._read_item(consumer)
+
+    def take_ahead(self, consumer: Consumer) -> T_co:
+        """Returns the next item on any thread, or raises `IndexError` if that needs `next`."""
+        attempt = self._attempt
+        if not attempt or self._has_ended or self._pending or attempt.failure:
+            raise IndexError
+        attempt.consumer = consumer
+        return self._ahead.popleft()
 
     async def _next_within(self, consumer: Consumer, timeout: float) -> T_co:
         if not timeout >= 0:
@@ -186,15 +200,30 @@ class _Responses(Generic[T_co]):
                     await self._slice.renew()
                     if self._has_ended:
                         break
+                if self._ahead and (not attempt.failure or self._resumes_after(attempt.failure)):
+                    # Another thread may have taken the last one.
+                    with suppress(IndexError):
+                        return self._ahead.popleft()
                 message = await self._read(attempt)
                 if message is not None:
-                    return self._decode(message)
+                    item = self._decode(message)
+                    if self.ahead_max:
+                        self._decode_ahead(attempt)
+                    return item
             except BaseException as error:
                 self._end(error)
                 if isinstance(error, RpcError):
                     error.executed = Executed.YES
                 raise
         await self._raise_end()
+
+    def _decode_ahead(self, attempt: StreamAttempt) -> None:
+        # An invalid item fails when it is its turn.
+        with suppress(Exception):
+            attempt.take_arrived(self.ahead_max, lambda message: self._ahead.append(self._decode(message)))
+
+    def _resumes_after(self, error: BaseException) -> bool:
+        return self._call.method.resume is not None and isinstance(error, RpcError) and resumes_after(error)
 
     async def _raise_end(self) -> NoReturn:
         if not self._failure:
@@ -237,7 +266,7 @@ class _Responses(Generic[T_co]):
         except RpcError as error:
             if self._has_ended:
                 return None
-            if self._call.method.resume is None or not resumes_after(error):
+            if not self._resumes_after(error):
                 raise
             if self._outgoing:
                 self._outgoing._end(error)
@@ -305,6 +334,7 @@ class _Responses(Generic[T_co]):
         if not self._has_ended:
             self._has_ended = True
             self._failure = cause
+            self._ahead.clear()
         mux = self._attempt.connection.mux if self._attempt else None
         if mux and mux.loop.is_running() and not mux.is_on_own_loop():
             call_soon(mux.loop, self._release)
