@@ -6,7 +6,8 @@
 //! s2n-quic paces packets if the smoothed round-trip time exceeds 2 ms: it sends ten packets, and waits for a timer
 //! before it sends the next ten. On a busy machine, even loopback can exceed 2 ms, because a round trip includes the
 //! time for which the two processes wait for a core. Each timer then waits for a core as well, and the throughput
-//! collapses. Therefore, this controller decides by the shortest round-trip time whether to pace.
+//! collapses. Therefore, this controller decides by the shortest round-trip time whether to pace. On a long path, it
+//! makes up for late timers with a [`Lead`].
 //!
 //! Even on loopback, the receive buffer of the peer's socket can overflow while the peer waits for a core. TCP
 //! announces the free space in it, but UDP does not. Over loopback, both sockets have buffers of the same size, so this
@@ -16,6 +17,8 @@
 //! end of the outage, this controller then permits one packet in each [`GRACE`], which the session uses for its pings.
 //!
 //! Both algorithms are one type, because s2n-quic is compiled once for each type of controller.
+
+use std::time::Duration;
 
 use s2n_quic::provider::congestion_controller::{Bbr, Cubic, Endpoint};
 use s2n_quic_core::{
@@ -63,6 +66,7 @@ impl Endpoint for Controllers {
             window_max: if is_loopback && choice == Choice::Cubic { self.loopback_window_max } else { u32::MAX },
             is_paced: true,
             probed_at: None,
+            lead: Lead::default(),
             follows_path: self.choice.is_none(),
             algorithm: match choice {
                 Choice::Cubic => Algorithm::Cubic(Cubic::default().new_congestion_controller(path)),
@@ -83,7 +87,30 @@ pub(super) struct Controller {
     is_paced: bool,
     /// When a packet has last been sent beyond the window, unless an acknowledgement has arrived since.
     probed_at: Option<Instant>,
+    lead: Lead,
 }
+
+/// The time by which packets may leave before the pacer permits it.
+///
+/// A pacer forgets the time by which its timer was late, so a sender that waits for a core stays below its rate. With a
+/// lead of that time, it catches up.
+#[derive(Clone, Copy, Debug, Default)]
+struct Lead {
+    time: Duration,
+    /// Whether only the pacer has held back the packet after the last one.
+    awaits_pacer: bool,
+}
+
+impl Lead {
+    /// Records that the pacer has continued `late` after its time.
+    fn on_late(&mut self, late: Duration, rtt: &RttEstimator) {
+        let lead_max = rtt.min_rtt() / LEAD_PART;
+        self.time = if self.awaits_pacer { (self.time + late).min(lead_max) } else { Duration::ZERO };
+    }
+}
+
+/// The lead is at most the round-trip time divided by this number, which bounds the queue that it causes.
+const LEAD_PART: u32 = 4;
 
 impl Controller {
     #[inline]
@@ -145,11 +172,22 @@ impl CongestionController for Controller {
         if bytes > 0 && self.is_window_full() {
             self.probed_at = Some(Instant::now());
         }
-        match &mut self.algorithm {
-            Algorithm::Cubic(cubic) => cubic.on_packet_sent(time, bytes, app_limited, rtt, events),
-            Algorithm::Bbr(bbr) => return Some(bbr.on_packet_sent(time, bytes, app_limited, rtt, events)),
+        let due = forward!(&self.algorithm, earliest_departure_time());
+        let packet = match &mut self.algorithm {
+            Algorithm::Cubic(cubic) => {
+                cubic.on_packet_sent(time, bytes, app_limited, rtt, events);
+                None
+            }
+            Algorithm::Bbr(bbr) => Some(bbr.on_packet_sent(time, bytes, app_limited, rtt, events)),
+        };
+        if self.is_paced && bytes > 0 {
+            let next_due = forward!(&self.algorithm, earliest_departure_time());
+            if let Some(due) = due.filter(|due| *due < time && next_due == Some(time)) {
+                self.lead.on_late(time - due, rtt);
+            }
+            self.lead.awaits_pacer = app_limited == Some(false) && !self.is_window_full();
         }
-        None
+        packet
     }
 
     #[inline]
@@ -220,7 +258,8 @@ impl CongestionController for Controller {
 
     #[inline]
     fn earliest_departure_time(&self) -> Option<Timestamp> {
-        forward!(&self.algorithm, earliest_departure_time()).filter(|_| self.is_paced)
+        let due = forward!(&self.algorithm, earliest_departure_time()).filter(|_| self.is_paced)?;
+        due.checked_sub(self.lead.time)
     }
 
     #[inline]

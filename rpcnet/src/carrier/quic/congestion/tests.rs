@@ -1,4 +1,4 @@
-use std::{net::SocketAddr, time::Duration};
+use std::net::SocketAddr;
 
 use num_rational::Ratio;
 use s2n_quic_core::{
@@ -59,6 +59,44 @@ fn waiting_for_a_cpu_core_does_not_cause_pacing() {
 #[test]
 fn long_paths_are_paced() {
     assert!(is_paced(NETWORK, &[LONG; 20]));
+}
+
+/// Sends 2,000 packets as fast as the pacer permits, with timers that are `late`. Returns the time that this takes, and
+/// the most packets that were sent at once.
+fn paced(late: Duration, is_app_limited: bool) -> (Duration, u32) {
+    let peer = SocketAddress::from(NETWORK.parse::<SocketAddr>().expect("an address"));
+    let config = mtu::Config::default();
+    let cubic = s2n_quic::provider::congestion_controller::cubic::Builder::default();
+    let mut cubic = cubic.with_initial_congestion_window(3_000_000).build();
+    let algorithm = Algorithm::Cubic(cubic.new_congestion_controller(PathInfo::new(&config, &peer)));
+    let mut controller = Controller { algorithm, ..controller(NETWORK) };
+    let rtt = RttEstimator::new(LONG);
+    let start = NoopClock.get_time() + Duration::from_secs(1);
+    let (mut now, mut burst, mut burst_max) = (start, 0, 0);
+    for _ in 0..2_000 {
+        if let Some(due) = controller.earliest_departure_time().filter(|due| *due > now) {
+            (now, burst) = (due + late, 0);
+        }
+        controller.on_packet_sent(now, 1200, Some(is_app_limited), &rtt, &mut Silent);
+        burst += 1;
+        burst_max = burst_max.max(burst);
+    }
+    (now - start, burst_max)
+}
+
+#[test]
+fn sender_keeps_its_rate_although_its_timers_are_late() {
+    let (punctual, _) = paced(Duration::ZERO, false);
+    let (time, _) = paced(Duration::from_millis(3), false);
+    assert!(time < 2 * punctual, "{time:?}, and {punctual:?} with punctual timers");
+}
+
+#[test]
+fn sender_that_pauses_by_itself_gets_no_lead() {
+    // After any pause, the pacer itself permits two of its bursts.
+    let without_lead = 2 * paced(Duration::ZERO, true).1;
+    assert!(paced(Duration::from_millis(3), true).1 <= without_lead);
+    assert!(paced(Duration::from_millis(3), false).1 > without_lead);
 }
 
 #[test]
