@@ -13,12 +13,13 @@
 use std::any::TypeId;
 
 use crate::{
-    Method, RpcError,
+    CallError, ErrorKind, Method, RpcError,
     call::{
         MethodResult, Reply, Streaming,
         error_traits::RegisterErrors,
         returned::{Declared, NoError},
     },
+    call::{cause::Cause, error_name::describe},
     codec::{self, Arguments, Cursor, Payload, ReceivedLists, ResponseLimits, SentLists},
     proto::{Encoding, Status},
     reflection::internal::Described,
@@ -174,11 +175,11 @@ pub trait WireOutcome: MethodResult + Declared<Returned = Self, Result = Self> {
         limits: ResponseLimits,
     ) -> Result<Self::Ok, RpcError>;
 
-    /// Lets the current handler's spans name an error that it has received.
-    fn note_received_error(error: &Self::Error);
-
     /// Decodes the application's error.
     fn decode_error(body: &[u8], limits: ResponseLimits) -> Result<Self::Error, RpcError>;
+
+    /// Converts the error of a raw call into the error of a typed call. `register` registers the traits of its type.
+    fn typed_error(error: RpcError, limits: ResponseLimits, register: fn()) -> CallError<Self::Error>;
 }
 
 impl<T: Payload, E: Payload + 'static> WireOutcome for Result<T, E> {
@@ -211,23 +212,50 @@ impl<T: Payload, E: Payload + 'static> WireOutcome for Result<T, E> {
         }
     }
 
+    #[inline]
     fn error_reply(error: E, encoding: Encoding) -> Reply {
-        // Encoding a `HandlerError` replaces this with its message.
-        crate::call::cause::Cause::set_message(crate::call::error_name::describe(&error));
-        Reply::encode_error(&error, encoding)
+        error_reply(error, encoding)
     }
 
+    #[inline]
     fn decode_value(message: Cursor<'_>, lists: &mut ReceivedLists, limits: ResponseLimits) -> Result<T, RpcError> {
         codec::decode_response(message, lists, limits)
-    }
-
-    fn note_received_error(error: &E) {
-        crate::call::cause::Cause::set_received_error(|| crate::call::error_name::describe(error));
     }
 
     fn decode_error(body: &[u8], limits: ResponseLimits) -> Result<E, RpcError> {
         codec::decode_limited(body, limits)
     }
+
+    #[inline]
+    fn typed_error(error: RpcError, limits: ResponseLimits, register: fn()) -> CallError<E> {
+        typed_error(error, limits, register)
+    }
+}
+
+/// See [`WireOutcome::typed_error`]. Methods with the same type of error share this function.
+#[cold]
+#[inline(never)]
+fn typed_error<E: Payload + 'static>(error: RpcError, limits: ResponseLimits, register: fn()) -> CallError<E> {
+    Cause::set_failed_call(&error);
+    if error.kind() != ErrorKind::Application || Result::<(), E>::is_infallible() {
+        return CallError::Rpc(error);
+    }
+    match Result::<(), E>::decode_error(error.body(), limits) {
+        Ok(application) => {
+            register();
+            Cause::set_received_error(|| describe(&application));
+            CallError::Application(application)
+        }
+        Err(undecodable) => CallError::Rpc(undecodable.in_call(error.method().unwrap_or_default().to_owned())),
+    }
+}
+
+#[cold]
+#[inline(never)]
+fn error_reply<E: Payload + 'static>(error: E, encoding: Encoding) -> Reply {
+    // Encoding a `HandlerError` replaces this with its message.
+    Cause::set_message(describe(&error));
+    Reply::encode_error(&error, encoding)
 }
 
 #[cold]

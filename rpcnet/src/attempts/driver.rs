@@ -34,7 +34,9 @@ pub fn make_call<'a, R: Route + 'a>(
     call: &'a UnaryCall,
     message: AnyRequest<'a>,
 ) -> Pending<'a, Response> {
-    Box::pin(async move {
+    // The future is built in its place, which saves copying it.
+    let place = Box::new_uninit();
+    let call = Box::write(place, async move {
         let route = &mut route()?;
         let connection;
         let first = 'first: {
@@ -73,7 +75,8 @@ pub fn make_call<'a, R: Route + 'a>(
             Some(Err(error)) => Err(error),
             Some(Ok(Answer::Stream(_))) | None => Err(without_answer()),
         }
-    })
+    });
+    Box::into_pin(call)
 }
 
 /// Starts a streaming call on `route`. If the call keeps its request, also waits for the start of the response.

@@ -145,7 +145,7 @@ pub(super) fn free_permit<'c>(connection: &'c Connection, call: &UnaryCall) -> O
 ///
 /// A lane wakes its callers for that, because a timer for each small call would cost as much as the rest of it. Other
 /// attempts of an idempotent call leave the waiting to the route from their start.
-#[inline]
+#[inline(always)]
 pub(super) fn poll_unless_late(
     response: &mut ResponseFuture<'_>,
     call: &UnaryCall,

@@ -711,6 +711,7 @@ impl ReusableContext {
     }
 
     /// Prepares the context for the next call, whose request was received at the time `now`.
+    #[inline]
     pub(crate) fn reset(
         &mut self,
         now: Instant,

@@ -51,8 +51,7 @@ pub(crate) fn decode_counted<T>(
     decode: impl FnOnce(&ValueMemory<'_>) -> Result<T, RpcError>,
 ) -> Result<(T, ReservedMemory), RpcError> {
     let reservation = Reservation { client, reserved: RefCell::new(None), refused_bytes: Cell::new(0) };
-    let depth_max = || reservation.client().map_or(DEPTH_DEFAULT, |client| client.depth_max());
-    let decoded = decode(&ValueMemory::new(&|bytes| reservation.resize(bytes)).with_depth_max(&depth_max));
+    let decoded = decode(&ValueMemory::new(&reservation.resizer()).with_depth_max(&reservation.depth_max()));
     if reservation.refused_bytes.get() > 0 {
         reservation.refuse(&message_bytes)?;
     }
@@ -76,6 +75,17 @@ struct Reservation<'a> {
 impl Reservation<'_> {
     fn client(&self) -> Option<Arc<dyn ClientMemory>> {
         self.client.cloned().or_else(Context::client_memory)?.upgrade()
+    }
+
+    /// Returns the functions for a [`ValueMemory`]. They are defined here, so that they are not compiled for each type.
+    #[inline]
+    fn resizer(&self) -> impl Fn(usize) -> bool {
+        |bytes| self.resize(bytes)
+    }
+
+    #[inline]
+    fn depth_max(&self) -> impl Fn() -> u16 {
+        || self.client().map_or(DEPTH_DEFAULT, |client| client.depth_max())
     }
 
     fn resize(&self, bytes: usize) -> bool {

@@ -1,6 +1,6 @@
 //! The encoded reply that ends a call, as the server sends it.
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
 use super::{
     Context, Metadata, error_traits,
@@ -78,14 +78,14 @@ impl Reply {
     pub(crate) fn encode<T: Payload>(status: Status, value: &T, encoding: Encoding) -> Self {
         match encoding {
             Encoding::MessagePack | Encoding::Rows => {
-                Self::encode_with(status, |out| codec::encode_as(value, encoding, out))
+                Self::encode_with(status, &|out| codec::encode_as(value, encoding, out))
             }
             #[cfg(feature = "json")]
-            Encoding::Json => Self::encode_with(status, |out| codec::json::encode(value, out)),
+            Encoding::Json => Self::encode_with(status, &|out| codec::json::encode(value, out)),
         }
     }
 
-    pub(crate) fn encode_with(status: Status, encode: impl FnOnce(&mut Vec<u8>) -> Result<(), RpcError>) -> Self {
+    pub(crate) fn encode_with(status: Status, encode: &dyn Fn(&mut Vec<u8>) -> Result<(), RpcError>) -> Self {
         let mut scratch = Scratch::take();
         match encode(&mut scratch.bytes) {
             Ok(()) => Self::new(status, Message::Scratch(scratch)),
@@ -137,6 +137,16 @@ impl Reply {
     /// Returns the size of the message before its compression.
     pub(crate) fn original_bytes(&self) -> usize {
         codec::original_bytes(self.message.as_slice(), self.compression)
+    }
+
+    /// Appends the response frame for a lane.
+    #[inline(always)]
+    pub(crate) fn put(&self, call_id: u32, out: &mut BytesMut) {
+        let message = self.message.as_slice();
+        match (self.status, self.compression, &self.metadata) {
+            (Status::Ok, Compression::None, None) => ResponseHead::put_plain(call_id, out, message),
+            _ => self.head(call_id).put(out, message),
+        }
     }
 
     /// Returns the header of the response frame.

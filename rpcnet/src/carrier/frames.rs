@@ -167,6 +167,11 @@ impl FrameReceiver {
         Ok(Some(read_bytes(FrameKind::Size, &payload)?))
     }
 
+    /// Records that the only message of the stream has `bytes`.
+    pub(crate) fn expect_only_message(&mut self, bytes: u32) {
+        self.stream.expect_end_within(bytes as usize + HEADER_BYTES * (bytes as usize).div_ceil(FRAGMENT_BYTES));
+    }
+
     /// Grants the credit for an announced message of `bytes`, whose memory is reserved.
     pub(crate) fn grant_message(&mut self, bytes: usize) {
         let headers = HEADER_BYTES * bytes.div_ceil(FRAGMENT_BYTES);

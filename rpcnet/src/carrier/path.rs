@@ -59,6 +59,13 @@ impl Path {
         Self { is_byte_stream: true, outlasts_silence, ..Self::default() }
     }
 
+    /// Records that data was read at `time`. Unlike [`Path::record_activity`], this never makes the path expire, because
+    /// the data may have waited during a pause.
+    pub(crate) fn restart_idle_timeout(&self, idle_timeout: Duration, time: Duration) {
+        self.active_at_us.store(time.as_micros() as u64, Ordering::Relaxed);
+        self.set_idle_timeout(idle_timeout);
+    }
+
     /// Records the duration of a ping. Pings are rare, and one may have waited for a paused process or behind a large
     /// message. So the estimate rises slowly, and falls quickly.
     pub(crate) fn record_round_trip(&self, rtt: Duration) {

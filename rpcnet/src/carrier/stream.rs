@@ -56,6 +56,16 @@ impl ReceiveStream {
         by_carrier!(self, stream => stream.pause());
     }
 
+    /// Tells the carrier that the peer probably needs a window for only `bytes` more bytes.
+    pub(crate) fn expect_end_within(&self, bytes: usize) {
+        #[cfg(qmux)]
+        if let Self::QMux(stream) = self {
+            stream.expect_end_within(bytes);
+        }
+        #[cfg(not(qmux))]
+        let _ = (self, bytes);
+    }
+
     /// Returns `Ready` when the stream has failed. Does not consume data.
     pub(crate) fn poll_failure(&mut self, cx: &mut Context<'_>) -> Poll<RpcError> {
         by_carrier!(self, stream => stream.poll_failure(cx))

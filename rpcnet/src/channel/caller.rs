@@ -9,10 +9,9 @@ use super::{
     settings::{ApplicationErrors, CallSettings, Opening},
 };
 use crate::{
-    CallError, CallResult, CapturedMetadata, ErrorKind, Metadata, Method, MethodResult, Requests, ResponseStream,
-    RpcError,
+    CallError, CallResult, CapturedMetadata, Metadata, Method, MethodResult, Requests, ResponseStream, RpcError,
     call::MessageQueue,
-    codec::{self, Arguments, Cursor, ReceivedLists, ResponseLimits, SentArguments, StandsFor, ValueMemory},
+    codec::{self, Arguments, Body, ReceivedLists, SentArguments, StandsFor, ValueMemory},
     outgoing::{Callee, Encode},
     proto::Encoding,
     reflection::internal::CalledSchema,
@@ -108,8 +107,7 @@ impl<C: Channel> Caller<C> {
         let mut request = NamedArguments { names: method.arguments(), arguments };
         let response = self.settings.unary(&self.channel, Callee::typed(method, schema), &mut request).await;
         drop(request);
-        let value = response.and_then(|message| self.decode::<R>((&message).into()));
-        value.map_err(|error| self.convert::<R>(error.in_call(method.full_name()), register))
+        self.outcome::<R>(response, method, register)
     }
 
     /// Calls a method that returns a stream.
@@ -206,10 +204,7 @@ impl<C: Channel> Caller<C> {
             let opening = caller.open::<S, METHOD>(&arguments)?;
             drop(arguments);
             let response = opening.client_streaming(&caller.channel, encoded(requests, codec::encode_item)).await;
-            let value = response.and_then(|message| caller.decode::<OutputOf<S, METHOD>>((&*message).into()));
-            value.map_err(|error| {
-                caller.convert::<OutputOf<S, METHOD>>(error.in_call(S::DESCRIPTOR.full_name()), S::register_errors)
-            })
+            caller.outcome::<OutputOf<S, METHOD>>(response.map(Body::from), S::DESCRIPTOR, S::register_errors)
         }
     }
 
@@ -254,17 +249,27 @@ impl<C: Channel> Caller<C> {
         self.settings.open(&self.channel, Callee::typed(S::DESCRIPTOR, CalledSchema::of::<S>()), &encode)
     }
 
-    fn decode<R: WireOutcome>(&self, message: Cursor<'_>) -> Result<R::Ok, RpcError> {
-        R::decode_value(message, &mut ReceivedLists::default(), self.channel.properties().response_limits())
-    }
-
-    fn convert<R: WireOutcome>(&self, error: RpcError, register: fn()) -> CallError<R::Error> {
-        match self.settings.errors {
-            ApplicationErrors::Decoded => {
-                typed_error::<R>(error, self.channel.properties().response_limits(), register)
-            }
+    /// Decodes the single response of a call, or its error.
+    #[inline]
+    fn outcome<R: WireOutcome>(
+        &self,
+        response: Result<Body, RpcError>,
+        method: &Method,
+        register: fn(),
+    ) -> CallResult<R> {
+        let limits = self.channel.properties().response_limits();
+        let error = match response {
+            Ok(message) => match R::decode_value((&message).into(), &mut ReceivedLists::default(), limits) {
+                Ok(value) => return Ok(value),
+                Err(error) => error,
+            },
+            Err(error) => error,
+        };
+        let error = error.in_call(method.full_name());
+        Err(match self.settings.errors {
+            ApplicationErrors::Decoded => R::typed_error(error, limits, register),
             ApplicationErrors::Encoded => CallError::Rpc(error),
-        }
+        })
     }
 
     /// Converts the result of a call that returns a stream into the result of a typed call.
@@ -274,29 +279,12 @@ impl<C: Channel> Caller<C> {
     ) -> StreamingCallResult<OutputOf<S, METHOD>> {
         let convert: ConvertError<_> = match self.settings.errors {
             ApplicationErrors::Decoded => {
-                |error, limits| typed_error::<OutputOf<S, METHOD>>(error, limits, S::register_errors)
+                |error, limits| OutputOf::<S, METHOD>::typed_error(error, limits, S::register_errors)
             }
             ApplicationErrors::Encoded => |error, _| CallError::Rpc(error),
         };
         let limits = self.channel.properties().response_limits();
         ResponseStream::new(responses, OutputOf::<S, METHOD>::decode_value, limits, convert)
-    }
-}
-
-/// Converts the error of a raw call into the error of a typed call. `register` registers the traits of its type.
-#[cold]
-fn typed_error<R: WireOutcome>(error: RpcError, limits: ResponseLimits, register: fn()) -> CallError<R::Error> {
-    crate::call::cause::Cause::set_failed_call(&error);
-    if error.kind() != ErrorKind::Application || R::is_infallible() {
-        return CallError::Rpc(error);
-    }
-    match R::decode_error(error.body(), limits) {
-        Ok(application) => {
-            register();
-            R::note_received_error(&application);
-            CallError::Application(application)
-        }
-        Err(undecodable) => CallError::Rpc(undecodable.in_call(error.method().unwrap_or_default().to_owned())),
     }
 }
 

@@ -17,6 +17,7 @@ use crate::{
         calling::{Connection, ConnectionHealth, LateListener, LoadListener},
         serving::{Duplex, Session},
     },
+    sys::runtime::spawn,
     target::Link,
 };
 
@@ -46,7 +47,7 @@ impl Offer for Host {
         let Some(((carrier, acceptor), identity)) = connection.take_incoming() else { return };
         let drained = connection.drained();
         let release = connection.release();
-        tokio::spawn(async move {
+        spawn(async move {
             let _counted = self.accounts.life.open_connection();
             let session = Session::new(&self, &carrier, identity, None, Some(Duplex::new(client, true)));
             let ended = async {

@@ -3,7 +3,7 @@
 //! Generated code passes the arguments as a tuple, and their names separately. A generated struct with serde's derives
 //! would take far longer to compile.
 
-use std::{fmt, marker::PhantomData, mem};
+use std::{fmt, marker::PhantomData, mem, ptr};
 
 use serde::{
     Deserialize, Serialize,
@@ -14,7 +14,7 @@ use serde::{
 #[cfg(feature = "json")]
 use super::json;
 use super::{
-    Body, Payload, ReceivedLists, SentLists, ValueMemory, decode,
+    Body, Payload, ReceivedLists, ValueMemory, decode,
     encode::{self, EncodeError},
     validation::Undecodable,
 };
@@ -50,13 +50,13 @@ macro_rules! tuples {
     ($(($($T:ident $value:ident $index:tt),*))*) => {$(
         impl<$($T: Serialize + Send),*> SentArguments for ($($T,)*) {
             fn encode(&self, names: &[&'static str], encoding: Encoding, out: &mut Vec<u8>) -> Result<(), RpcError> {
-                encode::write(out, &mut SentLists::new(encoding), false, |encoder| {
+                encode::write_single(out, encoding, |encoder| {
                     encoder.map_header(names.len()).map_err(not_encoded)?;
                     $(
                         let name = names[$index];
-                        name.serialize(&mut *encoder)
-                            .and_then(|()| self.$index.serialize(&mut *encoder))
-                            .map_err(|error| argument_not_encoded(name, error))?;
+                        if let Err(error) = name.serialize(&mut *encoder).and_then(|()| self.$index.serialize(&mut *encoder)) {
+                            return Err(argument_not_encoded(name, error));
+                        }
                     )*
                     Ok(())
                 })
@@ -78,7 +78,7 @@ macro_rules! tuples {
                     type Value = ($($T,)*);
 
                     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                        write!(f, "a map with the arguments {:?}", self.0.known)
+                        de::Expected::fmt(&self.0, f)
                     }
 
                     #[allow(unused_mut)]
@@ -98,10 +98,9 @@ macro_rules! tuples {
 
                 match encoding {
                     Encoding::MessagePack | Encoding::Rows => {
-                        // The decoder is faster for a struct than for a map, because it expects the names in order.
-                        let map = || Map(Names { known: names, accepts_unknown: true }, PhantomData);
+                        let names = Names { known: names, accepts_unknown: true };
                         decode::read(message.into(), &mut ReceivedLists::default(), memory, |decoder| {
-                            decoder.deserialize_struct("", names, map())
+                            decoder.only_map(names.known, &names, Map(names, PhantomData))
                         })
                         .map_err(not_decoded)
                     }
@@ -173,8 +172,24 @@ struct Names {
     accepts_unknown: bool,
 }
 
+impl de::Expected for Names {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "a map with the arguments {:?}", self.known)
+    }
+}
+
 impl Names {
+    #[inline]
     fn position<E: de::Error>(self, name: &[u8]) -> Result<Option<u8>, E> {
+        // The decoder passes the known name itself if a key has it.
+        match self.known.iter().position(|known| ptr::eq(known.as_bytes(), name)) {
+            Some(position) => Ok(Some(position as u8)),
+            None => self.search(name),
+        }
+    }
+
+    #[inline(never)]
+    fn search<E: de::Error>(self, name: &[u8]) -> Result<Option<u8>, E> {
         let found = (0..).zip(self.known).find(|(_, known)| known.as_bytes() == name);
         let position = found.map(|(position, _)| position);
         if position.is_some() || self.accepts_unknown {
@@ -205,6 +220,7 @@ impl Visitor<'_> for Name<'_> {
         f.write_str("the name of an argument")
     }
 
+    #[inline]
     fn visit_str<E: de::Error>(self, name: &str) -> Result<Self::Value, E> {
         self.visit_bytes(name.as_bytes())
     }

@@ -4,7 +4,11 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 
-use super::{copy, decode::DecodeError, marker::STR_8};
+use super::{
+    copy,
+    decode::DecodeError,
+    marker::{BIN_8, STR_8},
+};
 
 /// A read position in a message.
 #[doc(hidden)]
@@ -90,12 +94,28 @@ impl<'de> Cursor<'de> {
     /// Skips the next value if it is the string `name`. Only recognizes short strings that lie in one buffer.
     #[inline]
     pub(super) fn skip_string(&mut self, name: &str) -> bool {
-        match self.current.split_first() {
-            Some((&marker, rest)) if usize::from(marker) == 0xa0 + name.len() && name.len() < 32 => {
-                rest.strip_prefix(name.as_bytes()).map(|rest| self.current = rest).is_some()
-            }
+        self.skip_if(name, |one, other| one.len() < 32 && one == other)
+    }
+
+    /// Like [`Cursor::skip_string`], but only for names of 2 to 16 bytes. A call of `memcmp` would take twice as long.
+    #[inline(always)]
+    pub(super) fn skip_short_name(&mut self, name: &str) -> bool {
+        self.skip_if(name, |one, other| match one.len() {
+            2..4 => have_same_ends::<2>(one, other),
+            4..=8 => have_same_ends::<4>(one, other),
+            9..=16 => have_same_ends::<8>(one, other),
             _ => false,
+        })
+    }
+
+    #[inline(always)]
+    fn skip_if(&mut self, name: &str, are_equal: impl FnOnce(&[u8], &[u8]) -> bool) -> bool {
+        let Some(([marker, text @ ..], rest)) = self.current.split_at_checked(1 + name.len()) else { return false };
+        let is_name = usize::from(*marker) == 0xa0 + name.len() && are_equal(name.as_bytes(), text);
+        if is_name {
+            self.current = rest;
         }
+        is_name
     }
 
     /// Skips the next byte if it is `marker`, and returns the `N` bytes after it. Only reads the current buffer.
@@ -124,18 +144,39 @@ impl<'de> Cursor<'de> {
         Some(u64::from_be_bytes(*bytes) >> (64 - 8 * size))
     }
 
-    /// Reads a string of up to 255 bytes. Returns `None` for other values, invalid UTF-8, and at the end of the current
-    /// buffer.
-    #[inline]
-    pub(super) fn text(&mut self) -> Option<&'de str> {
+    /// Reads a string of up to 255 bytes with `convert`. Returns `None` for other values, if `convert` does, and at the
+    /// end of the current buffer.
+    #[inline(always)]
+    fn short_string<T>(&mut self, convert: impl FnOnce(&'de [u8]) -> Option<T>) -> Option<T> {
         let (bytes, rest) = match *self.current {
             [marker @ 0xa0..=0xbf, ref rest @ ..] => rest.split_at_checked(usize::from(marker & 0x1f))?,
             [STR_8, length, ref rest @ ..] => rest.split_at_checked(length.into())?,
             _ => return None,
         };
-        let text = str::from_utf8(bytes).ok()?;
+        let text = convert(bytes)?;
         self.current = rest;
         Some(text)
+    }
+
+    /// Reads a [short string](Self::short_string), unless it is invalid.
+    #[inline]
+    pub(super) fn text(&mut self) -> Option<&'de str> {
+        self.short_string(|bytes| str::from_utf8(bytes).ok())
+    }
+
+    /// Copies a string like [`Cursor::text`]. It checks the copy, because that is faster for aligned bytes.
+    #[inline]
+    pub(super) fn owned_text(&mut self) -> Option<String> {
+        self.short_string(|bytes| String::from_utf8(bytes.to_vec()).ok())
+    }
+
+    /// Reads binary data of up to 255 bytes. Returns `None` for other values, and at the end of the current buffer.
+    #[inline(always)]
+    pub(super) fn short_binary(&mut self) -> Option<&'de [u8]> {
+        let [BIN_8, length, rest @ ..] = self.current else { return None };
+        let (bytes, rest) = rest.split_at_checked((*length).into())?;
+        self.current = rest;
+        Some(bytes)
     }
 
     /// Skips the next `length` bytes.
@@ -199,6 +240,11 @@ impl<'de> Cursor<'de> {
         }
         Ok(())
     }
+}
+
+#[inline(always)]
+fn have_same_ends<const N: usize>(one: &[u8], other: &[u8]) -> bool {
+    one.first_chunk::<N>() == other.first_chunk() && one.last_chunk::<N>() == other.last_chunk()
 }
 
 #[cfg(test)]

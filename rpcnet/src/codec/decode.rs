@@ -12,25 +12,30 @@ mod path;
 mod scalar;
 mod sequence;
 mod skip;
+mod structs;
 
 pub(crate) use error::DecodeError;
 pub(crate) use lists::ReceivedLists;
 
-use std::borrow::Cow;
+use std::{any::type_name, borrow::Cow};
 
 use serde::{
-    de::{self, Deserialize, Visitor},
+    de::{self, Deserialize, Expected, Visitor},
     forward_to_deserialize_any,
 };
 
 use self::{
-    access::{Elements, RowValues, Variant},
+    access::{Elements, Variant},
     binary::ByteSequence,
     lists::Row,
     scalar::Scalar,
     sequence::Items,
 };
-use super::{cursor::Cursor, marker::*, value_memory::ValueMemory};
+use super::{
+    cursor::Cursor,
+    marker::*,
+    value_memory::{Mark, ValueMemory},
+};
 
 /// Decodes a value from the start of a message.
 ///
@@ -39,24 +44,33 @@ use super::{cursor::Cursor, marker::*, value_memory::ValueMemory};
 /// with `None` in place of `Some(None)`.
 #[inline]
 pub(super) fn read<T>(
-    mut cursor: Cursor<'_>,
+    cursor: Cursor<'_>,
     lists: &mut ReceivedLists,
     memory: &ValueMemory<'_>,
     read: impl Fn(&mut Decoder<'_>) -> Result<T, DecodeError>,
 ) -> Result<T, DecodeError> {
+    let mut value = None;
+    read_with(cursor, lists, memory, &mut |decoder| {
+        value = Some(read(decoder)?);
+        Ok(())
+    })?;
+    value.ok_or(DecodeError::Truncated)
+}
+
+/// The part of [`read`] that is not compiled for each type.
+fn read_with(
+    mut cursor: Cursor<'_>,
+    lists: &mut ReceivedLists,
+    memory: &ValueMemory<'_>,
+    read: &mut dyn FnMut(&mut Decoder<'_>) -> Result<(), DecodeError>,
+) -> Result<(), DecodeError> {
     lists.read(&mut cursor, memory)?;
-    let result = memory.with_enough_stack(|| {
-        let mut buffered = Buffered::Unseen;
-        loop {
-            let mut decoder =
-                Decoder { cursor: cursor.clone(), lists, memory, buffered, depth: 0, variants: 0, wrappers: 0 };
-            let result = read(&mut decoder);
-            if result.is_ok() || decoder.buffered != Buffered::SomeNil || memory.depth.needs_larger_stack() {
-                return result.map_err(|error| Decoder { cursor: cursor.clone(), ..decoder }.with_path(error));
-            }
-            buffered = Buffered::AsNil;
-        }
-    });
+    let before = memory.mark();
+    let mut decoder = Decoder::new(cursor.clone(), lists, memory, Buffered::Unseen);
+    let mut result = read(&mut decoder);
+    if result.is_err() || memory.depth.needs_larger_stack() {
+        result = Decoder { cursor, ..decoder }.read_again(result, before, read);
+    }
     lists.end_message();
     result
 }
@@ -84,6 +98,48 @@ enum Start<'de> {
     Scalar(Scalar),
 }
 
+impl<'de> Start<'de> {
+    /// Visits a string, binary data or a scalar of up to 64 bits. Any other value is an error, so that the code for it
+    /// is not compiled for each struct and name.
+    fn visit_simple<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
+        match self {
+            Self::Text(Cow::Borrowed(text)) => visitor.visit_borrowed_str(text),
+            Self::Text(Cow::Owned(text)) => visitor.visit_string(text),
+            // This may be binary data, because early versions of MessagePack had no type for it and used strings.
+            Self::InvalidText(bytes) => visit_bytes(bytes, visitor).map_err(|_| DecodeError::NotUtf8),
+            Self::Binary(bytes) => visit_bytes(bytes, visitor),
+            Self::Scalar(scalar) => scalar.visit(visitor),
+            Self::Map(_) => Err(de::Error::invalid_type(de::Unexpected::Map, &visitor)),
+            Self::Sequence(_) => Err(de::Error::invalid_type(de::Unexpected::Seq, &visitor)),
+        }
+    }
+}
+
+#[inline]
+fn string(bytes: Cow<'_, [u8]>) -> Start<'_> {
+    match bytes {
+        Cow::Borrowed(bytes) => match str::from_utf8(bytes) {
+            Ok(text) => Start::Text(text.into()),
+            Err(_) => Start::InvalidText(bytes.into()),
+        },
+        Cow::Owned(bytes) => match String::from_utf8(bytes) {
+            Ok(text) => Start::Text(text.into()),
+            Err(bytes) => Start::InvalidText(bytes.into_bytes().into()),
+        },
+    }
+}
+
+/// A visitor that accepts nothing, for serde's errors.
+struct Refusing<'a>(&'a dyn Expected);
+
+impl Visitor<'_> for Refusing<'_> {
+    type Value = std::convert::Infallible;
+
+    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
 #[inline]
 fn visit_bytes<'de, V: Visitor<'de>>(bytes: Cow<'de, [u8]>, visitor: V) -> Result<V::Value, DecodeError> {
     match bytes {
@@ -108,6 +164,32 @@ pub(super) struct Decoder<'de> {
 }
 
 impl<'de> Decoder<'de> {
+    #[inline(always)]
+    fn new(cursor: Cursor<'de>, lists: &'de ReceivedLists, memory: &'de ValueMemory<'de>, buffered: Buffered) -> Self {
+        Self { cursor, lists, memory, buffered, depth: 0, variants: 0, wrappers: 0 }
+    }
+
+    /// Reads the message again if its `first` result may be wrong. The decoder is that of the first reading, at the start.
+    #[cold]
+    fn read_again(
+        self,
+        first: Result<(), DecodeError>,
+        before: Mark,
+        read: &mut dyn FnMut(&mut Decoder<'_>) -> Result<(), DecodeError>,
+    ) -> Result<(), DecodeError> {
+        let start = |buffered| Self::new(self.cursor.clone(), self.lists, self.memory, buffered);
+        let mut first = Some((first, self.buffered));
+        let result = self.memory.with_enough_stack_since(before, || {
+            let (result, buffered) = first.take().unwrap_or_else(|| {
+                let mut decoder = start(Buffered::Unseen);
+                (read(&mut decoder), decoder.buffered)
+            });
+            let needs_nil = result.is_err() && buffered == Buffered::SomeNil && !self.memory.depth.needs_larger_stack();
+            if needs_nil { read(&mut start(Buffered::AsNil)) } else { result }
+        });
+        result.map_err(|error| start(Buffered::Unseen).with_path(error))
+    }
+
     /// Decodes a `T`.
     ///
     /// For `Some(None)`, this tries two ways, because types read it differently. An `Option<Option<T>>` reads both
@@ -146,16 +228,19 @@ impl<'de> Decoder<'de> {
         match self.start()? {
             Start::Map(marker) => self.map(marker, &[], visitor),
             Start::Sequence(length) => self.sequence(length, visitor),
-            Start::Text(Cow::Borrowed(text)) => visitor.visit_borrowed_str(text),
-            Start::Text(Cow::Owned(text)) => visitor.visit_string(text),
-            // This may be binary data, because early versions of MessagePack had no type for it and used strings.
-            Start::InvalidText(bytes) => visit_bytes(bytes, visitor).map_err(|_| DecodeError::NotUtf8),
             Start::Binary(bytes) if bytes_as_sequence => {
                 visitor.visit_seq(ByteSequence::new(&bytes, self.depth, self.memory))
             }
-            Start::Binary(bytes) => visit_bytes(bytes, visitor),
-            Start::Scalar(scalar) => scalar.visit(visitor),
+            Start::Scalar(Scalar::U128(number)) => visitor.visit_u128(number),
+            Start::Scalar(Scalar::I128(number)) => visitor.visit_i128(number),
+            other => other.visit_simple(visitor),
         }
+    }
+
+    /// Decodes the name of a field or a variant in an unusual form.
+    #[inline(never)]
+    fn identifier<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, DecodeError> {
+        self.start()?.visit_simple(visitor)
     }
 
     /// Reads a value up to its first element. This part of [`Decoder::value`] is not compiled for each visitor.
@@ -165,15 +250,9 @@ impl<'de> Decoder<'de> {
             0x80..=0x8f | MAP_16 | MAP_32 | ROW => Start::Map(marker),
             0x90..=0x9f => Start::Sequence(u32::from(marker & 0x0f)),
             ARRAY_16 | ARRAY_32 => Start::Sequence(self.cursor.length(marker - ARRAY_16 + 1)?),
-            0xa0..=0xbf => self.string(u32::from(marker & 0x1f))?,
-            STR_8..=STR_32 => {
-                let length = self.cursor.length(marker - STR_8)?;
-                self.string(length)?
-            }
-            BIN_8..=BIN_32 => {
-                let length = self.cursor.length(marker - BIN_8)?;
-                Start::Binary(self.take(length)?)
-            }
+            0xa0..=0xbf => string(self.cursor.take(usize::from(marker & 0x1f))?),
+            STR_8..=STR_32 => string(self.data(marker - STR_8)?),
+            BIN_8..=BIN_32 => Start::Binary(self.data(marker - BIN_8)?),
             _ => Start::Scalar(self.any_scalar(marker)?),
         })
     }
@@ -221,23 +300,11 @@ impl<'de> Decoder<'de> {
         }
     }
 
+    /// Reads a length of 1, 2 or 4 bytes, which `size` selects, and the data after it.
     #[inline]
-    fn take(&mut self, length: u32) -> Result<Cow<'de, [u8]>, DecodeError> {
+    fn data(&mut self, size: u8) -> Result<Cow<'de, [u8]>, DecodeError> {
+        let length = self.cursor.length(size)?;
         self.cursor.take(length as usize)
-    }
-
-    #[inline]
-    fn string(&mut self, length: u32) -> Result<Start<'de>, DecodeError> {
-        Ok(match self.take(length)? {
-            Cow::Borrowed(bytes) => match str::from_utf8(bytes) {
-                Ok(text) => Start::Text(text.into()),
-                Err(_) => Start::InvalidText(bytes.into()),
-            },
-            Cow::Owned(bytes) => match String::from_utf8(bytes) {
-                Ok(text) => Start::Text(text.into()),
-                Err(bytes) => Start::InvalidText(bytes.into_bytes().into()),
-            },
-        })
     }
 
     #[inline(never)]
@@ -251,24 +318,31 @@ impl<'de> Decoder<'de> {
     }
 
     /// Decodes a map or a row whose marker has already been read.
-    #[inline]
+    #[inline(never)]
     fn map<V: Visitor<'de>>(
         &mut self,
         marker: u8,
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, DecodeError> {
-        let (length, names) = match marker {
-            ROW => {
-                let row = self.row()?;
-                // A visitor may copy the names, which can be far larger than the row.
-                self.memory.add(row.names().len())?;
-                (row.len(), Some(row.names().into()))
-            }
-            MAP_16 | MAP_32 => (self.cursor.length(marker - MAP_16 + 1)?, None),
-            _ => (u32::from(marker & 0x0f), None),
+        let mut names = None;
+        let length = match marker {
+            0x80..=0x8f => u32::from(marker & 0x0f),
+            _ => self.entries(marker, &mut names)?,
         };
         self.container(length, |decoder, left| visitor.visit_map(Elements { decoder, left, fields, names }))
+    }
+
+    /// Returns the number of entries of a long map or a row, and stores the `names` of a row.
+    fn entries(&mut self, marker: u8, names: &mut Option<Cursor<'de>>) -> Result<u32, DecodeError> {
+        if marker != ROW {
+            return self.cursor.length(marker - MAP_16 + 1);
+        }
+        let row = self.row()?;
+        // A visitor may copy the names, which can be far larger than the row.
+        self.memory.add(row.names().len())?;
+        *names = Some(row.names().into());
+        Ok(row.len())
     }
 
     /// Decodes a container with `length` elements. `read` counts down the elements that it takes, and must take all.
@@ -286,18 +360,6 @@ impl<'de> Decoder<'de> {
             return Err(DecodeError::TooLong);
         }
         result
-    }
-
-    /// Decodes a struct by the names of its fields.
-    #[inline(never)]
-    fn named<V: Visitor<'de>>(&mut self, fields: &'static [&'static str], visitor: V) -> Result<V::Value, DecodeError> {
-        match self.cursor.peek()? {
-            marker @ (0x80..=0x8f | MAP_16 | ROW) => {
-                self.cursor.byte()?;
-                self.map(marker, fields, visitor)
-            }
-            _ => self.value(visitor, true),
-        }
     }
 
     /// Returns the names of a row whose marker has already been read.
@@ -421,6 +483,30 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
     }
 
     #[inline]
+    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
+        match self.cursor.owned_text() {
+            Some(text) => visitor.visit_string(text),
+            None => self.value(visitor, false),
+        }
+    }
+
+    #[inline]
+    fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
+        match self.cursor.text() {
+            Some(text) => visitor.visit_borrowed_str(text),
+            None => self.identifier(visitor),
+        }
+    }
+
+    #[inline]
+    fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
+        match self.cursor.short_binary() {
+            Some(bytes) => visitor.visit_borrowed_bytes(bytes),
+            None => self.value(visitor, false),
+        }
+    }
+
+    #[inline]
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         match self.cursor.peek()? {
             NIL => {
@@ -453,14 +539,10 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, DecodeError> {
-        if let &[ROW, number, ..] = self.cursor.buffered()
-            && self.lists.row(number).is_some_and(|row| row.is_in_order_for::<V>(fields))
-        {
-            self.cursor.array::<2>()?;
-            self.memory.add_value::<V::Value>()?;
-            return self.container(fields.len() as u32, |decoder, left| visitor.visit_seq(RowValues { decoder, left }));
+        match self.begin_row(type_name::<V>(), fields) {
+            true => self.values(fields.len() as u32, size_of::<V::Value>(), visitor),
+            false => self.named(fields, visitor),
         }
-        self.named(fields, visitor)
     }
 
     /// A variant without data is encoded as its name, and one with data as a map with one entry.
@@ -490,11 +572,7 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
 
     forward! {
         #[inline]
-        deserialize_string() => deserialize_str();
-        #[inline]
-        deserialize_identifier() => deserialize_str();
-        deserialize_bytes() => value(false);
-        deserialize_byte_buf() => value(false);
+        deserialize_byte_buf() => deserialize_bytes();
         deserialize_seq() => value(true);
         deserialize_tuple(usize) => value(true);
         deserialize_tuple_struct(&'static str, usize) => value(true);

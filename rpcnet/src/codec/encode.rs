@@ -16,6 +16,7 @@ use serde::{Serialize, Serializer, ser};
 
 use self::containers::{CountedContainer, Kind, Struct};
 use super::{copy, marker::*, spare};
+use crate::proto::Encoding;
 
 /// The serializer, which appends one message to a buffer.
 pub(super) struct Encoder<'a> {
@@ -23,6 +24,16 @@ pub(super) struct Encoder<'a> {
     lists: &'a mut SentLists,
     /// Whether structs are probably repeated here. A single struct is smaller and faster as a map.
     repeats: bool,
+}
+
+/// Appends a message that belongs to no stream.
+#[inline]
+pub(super) fn write_single<E>(
+    out: &mut Vec<u8>,
+    encoding: Encoding,
+    write_value: impl Fn(&mut Encoder<'_>) -> Result<(), E>,
+) -> Result<(), E> {
+    write(out, &mut SentLists::new(encoding), false, write_value)
 }
 
 /// Appends the message that `write` encodes to `out`. `repeats` is `true` for an item of a stream.
@@ -167,10 +178,11 @@ impl<'a, 'b> Serializer for &'a mut Encoder<'b> {
         write_string(self.out, value)
     }
 
+    #[inline]
     fn serialize_bytes(self, value: &[u8]) -> Result<(), EncodeError> {
-        write_bytes_header(self.out, value.len())?;
-        spare::reserve(self.out, value.len());
-        copy::append(self.out, value);
+        let Ok(length) = u8::try_from(value.len()) else { return write_long_bytes(self.out, value) };
+        self.out.extend_from_slice(&[BIN_8, length]);
+        self.out.extend_from_slice(value);
         Ok(())
     }
 
@@ -300,6 +312,16 @@ impl<'a, 'b> Serializer for &'a mut Encoder<'b> {
 const RAW_JSON: &str = "$serde_json::private::RawValue";
 const RAW_JSON_REFUSED: &str = "a `RawValue` can only be encoded as JSON: use a `serde_json::Value` or a `String`";
 
+/// Writes the name of a field. The compiler knows it, and so makes one constant of it and its header.
+#[inline(always)]
+fn write_name(out: &mut Vec<u8>, name: &'static str) -> Result<(), EncodeError> {
+    let mut encoded = [0xa0 | name.len() as u8; 0x20];
+    let Some(text) = encoded.get_mut(1..=name.len()) else { return write_string(out, name) };
+    text.copy_from_slice(name.as_bytes());
+    out.extend_from_slice(&encoded[..=name.len()]);
+    Ok(())
+}
+
 #[inline]
 fn write_string(out: &mut Vec<u8>, text: &str) -> Result<(), EncodeError> {
     write_string_header(out, text.len())?;
@@ -317,6 +339,13 @@ fn write_string_header(out: &mut Vec<u8>, length: usize) -> Result<(), EncodeErr
         0x20..0x100 => out.extend_from_slice(&[STR_8, length as u8]),
         _ => return write_long_header(out, STR_8 + 1, length),
     }
+    Ok(())
+}
+
+fn write_long_bytes(out: &mut Vec<u8>, bytes: &[u8]) -> Result<(), EncodeError> {
+    write_bytes_header(out, bytes.len())?;
+    spare::reserve(out, bytes.len());
+    copy::append(out, bytes);
     Ok(())
 }
 

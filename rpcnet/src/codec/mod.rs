@@ -47,6 +47,8 @@ pub(crate) use spare::Spare;
 pub(crate) use spare::lend;
 pub(crate) use value_memory::{ResponseLimits, ValueMemory};
 
+use std::any::type_name;
+
 use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};
 
@@ -64,8 +66,7 @@ pub(crate) fn encode<T: Serialize>(value: &T, out: &mut Vec<u8>) -> Result<(), R
 /// Appends the encoding of `value` to `out`, with rows if `encoding` allows them.
 #[inline]
 pub(crate) fn encode_as<T: Serialize>(value: &T, encoding: Encoding, out: &mut Vec<u8>) -> Result<(), RpcError> {
-    encode::write(out, &mut SentLists::new(encoding), false, |encoder| value.serialize(encoder))
-        .map_err(unencodable::<T>)
+    encode::write_single(out, encoding, |encoder| value.serialize(encoder)).map_err(unencodable::<T>)
 }
 
 /// Appends the next item of a stream to `out`. If this fails, or the item is not sent, the stream must end.
@@ -126,15 +127,25 @@ pub(crate) fn item_decoder<T: DeserializeOwned>(encoding: Encoding) -> DecodeIte
 /// Decodes an item of a stream of requests.
 pub(crate) type DecodeItem<T> = fn(Bytes, &mut ReceivedLists, &ValueMemory<'_>) -> Result<T, RpcError>;
 
-#[cold]
+#[inline]
 fn unencodable<T>(error: encode::EncodeError) -> RpcError {
-    let message = format!("cannot encode a `{}`", std::any::type_name::<T>());
-    RpcError::new(ErrorKind::Serialization, Executed::No, message).with_source(error)
+    encoding_error(type_name::<T>(), error)
 }
 
 #[cold]
+fn encoding_error(type_name: &str, error: encode::EncodeError) -> RpcError {
+    RpcError::new(ErrorKind::Serialization, Executed::No, format!("cannot encode a `{type_name}`")).with_source(error)
+}
+
+#[inline]
 fn undecodable<T>(error: impl Undecodable) -> RpcError {
-    let message = format!("cannot decode a `{}`: {error}{}", std::any::type_name::<T>(), error.advice());
+    decoding_error(type_name::<T>(), error)
+}
+
+#[cold]
+#[inline(never)]
+fn decoding_error(type_name: &str, error: impl Undecodable) -> RpcError {
+    let message = format!("cannot decode a `{type_name}`: {error}{}", error.advice());
     RpcError::new(ErrorKind::Serialization, Executed::Yes, message)
 }
 

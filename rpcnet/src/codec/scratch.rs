@@ -12,6 +12,7 @@ pub(crate) struct Scratch {
 
 impl Scratch {
     /// Returns an empty buffer. Reuses the memory of the thread's last buffer if it was kept.
+    #[inline]
     pub(crate) fn take() -> Self {
         // One buffer for each thread is enough: its content is copied elsewhere before the next value is encoded.
         Self { bytes: SPARE.take() }
@@ -24,6 +25,7 @@ impl Scratch {
 }
 
 impl Drop for Scratch {
+    #[inline]
     fn drop(&mut self) {
         if (1..=KEPT_BYTES_MAX).contains(&self.bytes.capacity()) {
             self.bytes.clear();

@@ -43,10 +43,20 @@ impl<'a> ValueMemory<'a> {
     }
 
     /// Runs `decode`, and repeats it on a larger stack if the value is deeply nested.
+    #[cfg(feature = "json")]
     #[inline]
-    pub(super) fn with_enough_stack<T>(&self, mut decode: impl FnMut() -> T) -> T {
-        let free = self.free.get();
-        let reserved = self.reserved.get();
+    pub(super) fn with_enough_stack<T>(&self, decode: impl FnMut() -> T) -> T {
+        self.with_enough_stack_since(self.mark(), decode)
+    }
+
+    #[inline]
+    pub(super) fn mark(&self) -> Mark {
+        Mark { free: self.free.get(), reserved: self.reserved.get() }
+    }
+
+    /// Runs `decode` until it has enough stack. A repetition has the memory that was counted since the mark.
+    #[inline]
+    pub(super) fn with_enough_stack_since<T>(&self, Mark { free, reserved }: Mark, mut decode: impl FnMut() -> T) -> T {
         let mut result = decode();
         if self.depth.needs_larger_stack() {
             self.depth.on_larger_stacks(&mut || {
@@ -115,6 +125,13 @@ impl<'a> ValueMemory<'a> {
         self.free.set(self.free.get() + more);
         Ok(())
     }
+}
+
+/// The state of a [`ValueMemory`] before a value.
+#[derive(Clone, Copy)]
+pub(super) struct Mark {
+    free: usize,
+    reserved: usize,
 }
 
 /// The error if a decoded value would exceed the memory limit.

@@ -200,7 +200,7 @@ impl Gate {
 }
 
 /// Returns the status with which the limits of its caller refuse a call.
-#[inline]
+#[inline(always)]
 fn check_limits(share: &Share, route: &MethodRoute, arrival: Arrival) -> Result<(), Status> {
     if share.has_too_many_panics(route.id) {
         let reason = "call refused: the client's address causes more than 100 panics per second in ";

@@ -54,7 +54,7 @@ pub(crate) use streaming_handler::QUEUE_BYTES_MAX;
 
 use crate::{
     call::Origin, config::InlineHandlers, limits::Share, reflection::internal::CallerUsage, slots::Holder,
-    waiting::Semaphore,
+    sys::runtime::spawn_on, waiting::Semaphore,
 };
 
 /// Admits and starts the calls of one caller.
@@ -129,7 +129,7 @@ impl Gate {
     pub(crate) fn drop_connection_data(&self) {
         let values = self.origin.data.as_ref().map(|data| data.end()).unwrap_or_default();
         if !values.is_empty() {
-            self.application.spawn(async move { drop(values) });
+            spawn_on(&self.application, async move { drop(values) });
         }
     }
 

@@ -76,7 +76,8 @@ impl<const ALLOWED: i64> TimeCredit<ALLOWED> {
 
     #[inline]
     fn record(&self, poll: Duration) {
-        let spent = i64::try_from(poll.as_nanos()).unwrap_or(i64::MAX);
+        let spent = i64::from(u32::try_from(poll.as_secs()).unwrap_or(u32::MAX)) * NANOS_PER_SECOND
+            + i64::from(poll.subsec_nanos());
         // A full credit is only read, so that threads do not compete for its cache line.
         if spent > ALLOWED || self.0.load(Ordering::Relaxed) < CREDIT_MAX {
             let earned = ALLOWED - spent.min(Self::DEBT_MAX);
@@ -93,6 +94,8 @@ impl<const ALLOWED: i64> Default for TimeCredit<ALLOWED> {
         Self(AtomicI64::new(-FIRST_DEBT_POLLS * ALLOWED))
     }
 }
+
+const NANOS_PER_SECOND: i64 = 1_000_000_000;
 
 /// The longest poll that counts as fast: a few times the cost of spawning a task and waking another thread. Offloading
 /// faster handlers costs more than it saves.

@@ -16,6 +16,7 @@ use tokio::{
 };
 
 use super::thread_budget::{SharedThread, ThreadBudget, ThreadShare};
+use crate::sys::runtime::spawn_on;
 
 /// The budget of one runtime. The semaphores are never closed.
 struct SpareThreads {
@@ -117,7 +118,7 @@ impl SpareThreads {
         let running = Arc::<Running>::default();
         let delay = ShutdownDelay(Arc::clone(&running));
         let (alive, dropped) = oneshot::channel();
-        runtime.spawn(async move {
+        spawn_on(&runtime, async move {
             let _delay = delay;
             let _ = dropped.await;
         });

@@ -7,18 +7,21 @@ use std::{
     task::{self, Poll},
 };
 
-use futures::{FutureExt, future::lazy};
+use futures::{
+    FutureExt,
+    future::{BoxFuture, lazy},
+};
 use tokio::{
     sync::oneshot,
     time::{Instant, sleep_until},
 };
 
-use super::{Gate, ReplyFuture};
+use super::{Gate, MethodRoute, ReplyFuture};
 use crate::{
     Context,
     limits::MemoryReservation,
     service::Reply,
-    sys::drop_after_ready_tasks,
+    sys::{drop_after_ready_tasks, runtime::spawn_on},
     waiting::{Applicant, Stopwatch, Ticket},
 };
 
@@ -36,26 +39,30 @@ impl Gate {
             self.application.spawn(run(call));
             return;
         };
-        let shares_runtime = limits.io.id() == self.application.id();
-        let start = move |permit: Option<Ticket<u64>>, call: F| {
-            let release = lazy(move |_| match shares_runtime {
-                // A worker checks its sockets when its queue is empty, so the next handlers must not refill it.
-                true => drop_after_ready_tasks(permit),
-                false => drop(permit),
-            });
-            release.then(|()| call)
-        };
-        if let Some(permit) = limits.starts.try_acquire() {
-            self.application.spawn(start(Some(permit), run(call)));
-            return;
+        match limits.starts.try_acquire() {
+            Some(permit) => drop(self.application.spawn(start(Some(permit), self.shares_runtime(), run(call)))),
+            None => {
+                let (context, route) = (call.context().clone(), Arc::clone(call.route()));
+                let applicant = Applicant { duration: Arc::clone(&route.duration_as_task), ..call.applicant(0) };
+                self.spawn_in_turn((context, route, applicant), run(call).boxed());
+            }
         }
-        let application = self.application.clone();
-        let context = call.context().clone();
-        let route = Arc::clone(call.route());
-        let applicant = Applicant { duration: Arc::clone(&route.duration_as_task), ..call.applicant(0) };
-        let turn = limits.starts.acquire(route.id, applicant);
-        let (call, deadline) = (run(call), context.deadline_instant());
-        limits.io.spawn(async move {
+    }
+
+    fn shares_runtime(&self) -> bool {
+        self.limits.as_ref().is_none_or(|limits| limits.io.id() == self.application.id())
+    }
+
+    /// Spawns `call` when its peer may have another unstarted task.
+    fn spawn_in_turn(
+        &self,
+        (context, route, applicant): (Context, Arc<MethodRoute>, Applicant),
+        call: BoxFuture<'static, ()>,
+    ) {
+        let Some(limits) = &self.limits else { return drop(self.application.spawn(call)) };
+        let (application, shares_runtime) = (self.application.clone(), self.shares_runtime());
+        let (turn, deadline) = (limits.starts.acquire(route.id, applicant), context.deadline_instant());
+        spawn_on(&limits.io, async move {
             let permit = tokio::select! {
                 biased;
                 permit = turn => Some(permit),
@@ -65,11 +72,14 @@ impl Gate {
             };
             let chosen_at = permit.as_ref().and_then(|permit| permit.chosen_at);
             let stopwatch = chosen_at.map(|at| Stopwatch::since(at, Some(Arc::clone(&route.duration_as_task)), None));
-            application.spawn(start(permit, call).map(move |()| {
-                if let Some(mut stopwatch) = stopwatch.filter(|_| !context.is_past_deadline()) {
-                    stopwatch.finish();
-                }
-            }));
+            spawn_on(
+                &application,
+                start(permit, shares_runtime, call).map(move |()| {
+                    if let Some(mut stopwatch) = stopwatch.filter(|_| !context.is_past_deadline()) {
+                        stopwatch.finish();
+                    }
+                }),
+            );
         });
     }
 
@@ -79,7 +89,7 @@ impl Gate {
         call: ReplyFuture,
         then: impl FnOnce(Reply, Option<MemoryReservation>) + Send + 'static,
     ) {
-        let ended = |call| WithMemory(call).map(|(reply, memory)| then(reply, memory));
+        let ended = |call| WithMemory(call).map(|(reply, memory)| then(reply, memory)).boxed();
         self.spawn(call, ended);
     }
 
@@ -95,6 +105,16 @@ impl Gate {
         self.start(call, move |reply, memory| drop(sender.send(then(reply, memory))));
         HandlerTask { reply, context }
     }
+}
+
+/// Returns a future that releases `permit` at its first poll, and runs `call`.
+fn start<F: Future>(permit: Option<Ticket<u64>>, shares_runtime: bool, call: F) -> impl Future<Output = F::Output> {
+    let release = lazy(move |_| match shares_runtime {
+        // A worker checks its sockets when its queue is empty, so the next handlers must not refill it.
+        true => drop_after_ready_tasks(permit),
+        false => drop(permit),
+    });
+    release.then(|()| call)
 }
 
 /// Returns the reply of a call together with its memory.

@@ -211,7 +211,7 @@ impl Relay {
                 Encoding::MessagePack | Encoding::Rows => Reply::status(status, error.body().clone()),
                 #[cfg(feature = "json")]
                 Encoding::Json => {
-                    Reply::encode_with(status, |out| crate::codec::json::convert(error.body(), self.limits, out))
+                    Reply::encode_with(status, &|out| crate::codec::json::convert(error.body(), self.limits, out))
                 }
             };
         }

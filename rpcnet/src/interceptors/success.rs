@@ -34,7 +34,7 @@ impl Success {
     ///
     /// Returns [`ErrorKind::Internal`](crate::ErrorKind::Internal) if the value can't be encoded.
     pub fn value<T: Serialize>(value: &T) -> Result<Self, RpcError> {
-        let reply = Reply::encode_with(Status::Ok, |out| codec::encode(value, out));
+        let reply = Reply::encode_with(Status::Ok, &|out| codec::encode(value, out));
         match reply.status {
             Status::Ok => Ok(Self { result: Encoded::Value(reply) }),
             _ => reply.into_success(),
@@ -80,7 +80,7 @@ fn converted(value: Reply, encoding: Encoding) -> Reply {
         Encoding::Json => {
             let limits =
                 codec::ResponseLimits { depth_max: crate::call::depth_max(), ..codec::ResponseLimits::DEFAULT };
-            Reply::encode_with(value.status, |out| codec::json::convert(value.message.as_slice(), limits, out))
+            Reply::encode_with(value.status, &|out| codec::json::convert(value.message.as_slice(), limits, out))
         }
     }
 }

@@ -159,9 +159,11 @@ pub trait Encode {
     fn large(&self) -> Option<Bytes> {
         None
     }
+}
 
+impl dyn Encode + Send + '_ {
     /// Returns the size of the encoded request in bytes.
-    fn size(&self) -> usize {
+    pub fn size(&self) -> usize {
         if let Some(message) = self.large() {
             return message.len();
         }
@@ -203,6 +205,7 @@ impl UnaryCall {
     }
 
     /// Describes a call to `callee`.
+    #[inline(always)]
     pub(crate) fn new(callee: Callee, timeout: Duration, metadata: Option<Metadata>) -> Self {
         let Callee { method_id, method, schema, encoding } = callee;
         let metadata = Context::metadata_for_call(metadata);
@@ -468,6 +471,7 @@ fn time_left_ms(now: Instant, deadline: Instant) -> Option<u32> {
 }
 
 /// Returns the deadline of a call with this timeout, which is never later than that of the calling handler.
+#[inline]
 fn deadline_after(now: Instant, timeout: Duration) -> Instant {
     let own = now + timeout.min(TIMEOUT_MAX);
     Context::inherited_deadline().map_or(own, |parent| parent.min(own))

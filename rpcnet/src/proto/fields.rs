@@ -157,6 +157,7 @@ impl Fields {
     }
 
     /// Returns whether there are no fields. An empty block is not written.
+    #[inline]
     pub(crate) fn is_empty(&self) -> bool {
         self.schema == 0
             && self.metadata.is_empty()

@@ -35,29 +35,38 @@ impl RequestHead {
 
     /// Appends a frame that consists of this head and `message`.
     pub(crate) fn put(&self, out: &mut BytesMut, message: &[u8]) {
-        let length = Self::BYTES + self.fields.bytes() + message.len();
-        out.reserve(frame::HEADER_BYTES + length);
-        let mut head = [0; frame::HEADER_BYTES + Self::BYTES];
-        head[0..4].copy_from_slice(&frame::frame_header(FrameKind::Request, length));
-        head[4..8].copy_from_slice(&self.call_id.to_le_bytes());
-        head[8..12].copy_from_slice(&self.time_left_ms.to_le_bytes());
-        head[12..20].copy_from_slice(&self.method_id.to_le_bytes());
-        head[20] = flags(&self.fields) | if self.fields.encoding == Encoding::Rows { ROWS } else { 0 };
-        out.put_slice(&head);
-        self.fields.put(out);
-        out.put_slice(message);
+        Self::put_parts((self.call_id, self.time_left_ms, self.method_id), &self.fields, out, message);
+    }
+
+    /// Like [`RequestHead::put`], for a head with borrowed `fields`.
+    #[inline]
+    pub(crate) fn put_parts(
+        (call_id, time_left_ms, method_id): (u32, u32, u64),
+        fields: &Fields,
+        out: &mut BytesMut,
+        message: &[u8],
+    ) {
+        let mut head = [0; Self::BYTES];
+        head[0..4].copy_from_slice(&call_id.to_le_bytes());
+        head[4..8].copy_from_slice(&time_left_ms.to_le_bytes());
+        head[8..16].copy_from_slice(&method_id.to_le_bytes());
+        head[16] = if fields.encoding == Encoding::Rows { ROWS } else { 0 };
+        put_with_message(FrameKind::Request, head, Some(fields), out, message);
     }
 
     /// Splits the payload of a request frame into its head and its message.
+    #[inline(always)]
     pub(crate) fn read(mut payload: Bytes) -> Result<(Self, Bytes), ProtocolError> {
-        if payload.len() < Self::BYTES {
+        let Some(mut head) = payload.get(..Self::BYTES) else {
             return Err(ProtocolError::FrameTooShort { kind: FrameKind::Request.byte() });
+        };
+        let (call_id, time_left_ms) = (head.get_u32_le(), head.get_u32_le());
+        let (method_id, flags) = (head.get_u64_le(), head.get_u8());
+        payload.advance(Self::BYTES);
+        let mut fields = Fields::default();
+        if flags & !ROWS != 0 {
+            fields = read_fields(flags & !ROWS, &mut payload)?;
         }
-        let call_id = payload.get_u32_le();
-        let time_left_ms = payload.get_u32_le();
-        let method_id = payload.get_u64_le();
-        let flags = payload.get_u8();
-        let mut fields = read_fields(flags & !ROWS, &mut payload)?;
         if flags & ROWS != 0 && fields.encoding == Encoding::MessagePack {
             fields.encoding = Encoding::Rows;
         }
@@ -105,16 +114,29 @@ impl ResponseHead {
 
     /// Appends a frame that consists of this head and `message`.
     pub(crate) fn put(&self, out: &mut BytesMut, message: &[u8]) {
-        let length = Self::BYTES + self.fields.bytes() + message.len();
-        out.reserve(frame::HEADER_BYTES + length);
-        let mut head = [0; frame::HEADER_BYTES + Self::BYTES];
-        head[0..4].copy_from_slice(&frame::frame_header(FrameKind::Response, length));
-        head[4..8].copy_from_slice(&self.call_id.to_le_bytes());
-        head[8] = self.status.byte();
-        head[9] = flags(&self.fields);
-        out.put_slice(&head);
-        self.fields.put(out);
-        out.put_slice(message);
+        put_with_message(FrameKind::Response, Self::start(self.call_id, self.status), Some(&self.fields), out, message);
+    }
+
+    /// Appends a *plain* response: a successful one without fields. Most responses are plain.
+    #[inline]
+    pub(crate) fn put_plain(call_id: u32, out: &mut BytesMut, message: &[u8]) {
+        put_with_message(FrameKind::Response, Self::start(call_id, Status::Ok), None, out, message);
+    }
+
+    /// Removes the head from the payload of a [plain](Self::put_plain) response, and returns its call id.
+    #[inline]
+    pub(crate) fn read_plain(payload: &mut Bytes) -> Option<u32> {
+        let call_id = u32::from_le_bytes(*payload.first_chunk()?);
+        (*payload.first_chunk()? == Self::start(call_id, Status::Ok)).then(|| {
+            payload.advance(Self::BYTES);
+            call_id
+        })
+    }
+
+    #[inline]
+    fn start(call_id: u32, status: Status) -> [u8; Self::BYTES] {
+        let [first, second, third, fourth] = call_id.to_le_bytes();
+        [first, second, third, fourth, status.byte(), 0]
     }
 
     /// Splits the payload of a response frame into its head and its message.
@@ -135,6 +157,27 @@ impl ResponseHead {
         }
         Ok((Self { call_id, status, fields }, payload))
     }
+}
+
+/// Appends a frame that consists of `head`, `fields` and `message`. The last byte of a head has its flags.
+#[inline(always)]
+fn put_with_message<const N: usize>(
+    kind: FrameKind,
+    mut head: [u8; N],
+    fields: Option<&Fields>,
+    out: &mut BytesMut,
+    message: &[u8],
+) {
+    let fields = fields.filter(|fields| !fields.is_empty());
+    let length = N + fields.map_or(0, Fields::bytes) + message.len();
+    head[N - 1] |= fields.map_or(0, |_| HAS_FIELDS);
+    out.reserve(frame::HEADER_BYTES + length);
+    out.extend_from_slice(&frame::frame_header(kind, length));
+    out.extend_from_slice(&head);
+    if let Some(fields) = fields {
+        fields.put(out);
+    }
+    out.extend_from_slice(message);
 }
 
 /// Returns the start of a response stream: the stream's kind, the id of the request's lane, and the head. The message

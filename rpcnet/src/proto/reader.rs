@@ -54,12 +54,22 @@ impl FrameReader {
     }
 
     /// Returns the next frame, or `None` if it is incomplete. Skips frames of unknown types that are not critical.
+    #[inline(always)]
     pub(crate) fn next(&mut self) -> Result<Option<Frame>, ProtocolError> {
+        // Most frames of a lane are followed by others in their chunk.
+        if let Some((kind, length)) = self.chunk.first_chunk().map(|header| split_header(*header))
+            && self.partial.is_empty()
+            && length <= FRAME_BYTES_MAX
+            && HEADER_BYTES + length < self.chunk.len()
+            && let Some(kind) = FrameKind::from_byte(kind)
+        {
+            self.chunk.advance(HEADER_BYTES);
+            return Ok(Some(Frame { kind, payload: self.chunk.split_to(length) }));
+        }
         self.next_within::<FRAME_BYTES_MAX>()
     }
 
-    /// Like [`next`](Self::next), with a smaller maximum payload size. The limit is a const parameter for speed,
-    /// because this is on the hot path of small calls.
+    /// Like [`next`](Self::next), with a smaller maximum payload size.
     pub(crate) fn next_within<const BYTES_MAX: usize>(&mut self) -> Result<Option<Frame>, ProtocolError> {
         loop {
             let Some((kind, payload)) = self.next_raw::<BYTES_MAX>()? else {

@@ -13,6 +13,7 @@ use crate::{
     dispatch::{ErrorCount, MethodRoute},
     limits::{Accounts, CHECK_INTERVAL, CallState, Wait},
     sys::runtime,
+    sys::runtime::spawn_on,
     timing::log_limit::LogLimit,
 };
 
@@ -79,7 +80,7 @@ impl ServerShared {
         let methods = self.host.router.routes().map(|route| (route.id, route.name)).collect();
         // Handlers that hang can block all threads of the application's runtime.
         let runtime = runtime::fallback_runtime().unwrap_or(&self.host.application);
-        runtime.spawn(watch(Arc::downgrade(&self.host.accounts), methods));
+        spawn_on(runtime, watch(Arc::downgrade(&self.host.accounts), methods));
     }
 }
 

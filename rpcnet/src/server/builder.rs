@@ -20,6 +20,7 @@ use crate::{
     login::{LoginPolicy, PERMIT_REFLECTION},
     reflection::internal::Registry,
     service::InterceptedService,
+    sys::runtime::spawn_on,
 };
 
 /// Collects services and handlers, and starts a [`Server`].
@@ -133,8 +134,8 @@ impl ServerBuilder {
             server.shutdown_now().await;
             return Err(error);
         }
-        server.shared.host.application.spawn(certificates::check(Arc::clone(&server.shared)));
-        server.shared.host.application.spawn(super::workers::follow(Arc::clone(&server.shared.host)));
+        spawn_on(&server.shared.host.application, certificates::check(Arc::clone(&server.shared)));
+        spawn_on(&server.shared.host.application, super::workers::follow(Arc::clone(&server.shared.host)));
         Ok(server)
     }
 }

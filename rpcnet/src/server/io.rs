@@ -21,6 +21,7 @@ use crate::{
     },
     proto::CloseCode,
     sys::Latch,
+    sys::runtime::spawn_on,
     target::Link,
 };
 
@@ -215,7 +216,7 @@ impl SetOnDrop {
     /// Spawns a task whose end [`Server::stopped`] waits for.
     fn spawn(self: &Arc<Self>, runtime: &Handle, task: impl Future<Output = ()> + Send + 'static) {
         let running = Arc::clone(self);
-        runtime.spawn(async move {
+        spawn_on(runtime, async move {
             task.await;
             drop(running);
         });

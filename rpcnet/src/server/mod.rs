@@ -47,7 +47,13 @@ pub use upgrade::{UpgradeHook, UpgradeRequest};
 #[cfg(feature = "websocket")]
 pub use websocket::WebSocketService;
 
-use crate::{ServerConfig, dispatch::Host, lifecycle::Lifecycle, limits::Resource, sys::Latch};
+use crate::{
+    ServerConfig,
+    dispatch::Host,
+    lifecycle::Lifecycle,
+    limits::Resource,
+    sys::{Latch, runtime::spawn_on},
+};
 
 /// The state that a server shares with its connections and monitors.
 pub(crate) struct ServerShared {
@@ -208,7 +214,7 @@ impl Drop for Server {
         // They run in the background, since `drop` cannot wait for them.
         let runtime = self.shared.host.application.clone();
         let stopped = Arc::clone(&self.stopped);
-        self.shared.host.application.spawn(async move {
+        spawn_on(&self.shared.host.application, async move {
             stopped.wait().await;
             hooks::start(hooks, &runtime).detach_all();
         });

@@ -218,7 +218,7 @@ impl<'a> Reverse<'a> {
         let own = server.config.settings();
         let settings = CallingSettings::of_server(&own.connection, own.limits.message_bytes_max(), direction);
         let load_reports = LoadReports::new(Arc::clone(&self.load) as _);
-        let opened = Connection::open((carrier, responses), settings, &load_reports, |_| pending());
+        let opened = Connection::open((carrier, responses), settings, &load_reports, Box::new(|_| Box::pin(pending())));
         let connection = match timeout(server.config.settings().handshake_timeout, opened).await {
             Ok(Ok(connection)) => connection,
             Ok(Err(_)) => return CloseCode::Done,

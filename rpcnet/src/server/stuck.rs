@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};
 
 use super::{Server, ServerShared};
-use crate::sys::runtime;
+use crate::sys::runtime::{self, spawn_on};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -42,7 +42,7 @@ impl ServerShared {
         for pool in self.host.router.pools().iter().map(Arc::downgrade) {
             // Stuck handlers can block all threads of the application's runtime.
             let runtime = if is_simulated { None } else { runtime::fallback_runtime() };
-            runtime.unwrap_or(&self.host.application).spawn(async move {
+            spawn_on(runtime.unwrap_or(&self.host.application), async move {
                 loop {
                     sleep(CHECK_INTERVAL).await;
                     let Some(pool) = pool.upgrade() else { return };

@@ -91,7 +91,11 @@ impl Caller {
     async fn open(connected: Connected) -> Self {
         let config = ClientConfig::development().build().expect("valid");
         let settings = CallingSettings::of_client(config.settings(), Direction::Forward);
-        Self(Connection::open(connected, settings, &LoadReports::default(), |_| pending()).await.expect("hello"))
+        Self(
+            Connection::open(connected, settings, &LoadReports::default(), Box::new(|_| Box::pin(pending())))
+                .await
+                .expect("hello"),
+        )
     }
 
     fn call(

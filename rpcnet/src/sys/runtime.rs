@@ -7,6 +7,7 @@
 pub(crate) use std::time::Instant as SystemInstant;
 use std::{future::pending, io, sync::OnceLock, thread, time::Duration};
 
+use futures::FutureExt;
 use parking_lot::Mutex;
 pub(crate) use tokio::{
     runtime::Handle as Runtime,
@@ -38,7 +39,7 @@ pub(crate) fn release_woken_task() {
     if let Ok(runtime) = Handle::try_current()
         && runtime.runtime_flavor() == RuntimeFlavor::MultiThread
     {
-        runtime.spawn(async {});
+        spawn_on(&runtime, async {});
     }
 }
 
@@ -74,9 +75,16 @@ pub fn timeout_at<F: Future>(deadline: Instant, future: F) -> Timeout<F> {
     time::timeout_at(deadline, future)
 }
 
+/// Starts a task in a box, because tokio's code for tasks is compiled for each type of future. Without the boxes, that
+/// code is a tenth of this crate.
 pub(crate) fn spawn<F: Future<Output: Send> + Send + 'static>(task: F) -> JoinHandle<F::Output> {
     let _runtime = ensure_runtime();
-    tokio::spawn(task)
+    tokio::spawn(task.boxed())
+}
+
+/// Like [`spawn`], on `runtime`.
+pub(crate) fn spawn_on(runtime: &Runtime, task: impl Future<Output = ()> + Send + 'static) {
+    runtime.spawn(task.boxed());
 }
 
 /// Runs `work` on a new thread, or drops it if none can start.

@@ -10,9 +10,12 @@ use parking_lot::Mutex;
 use tracing::Level;
 
 use super::variants::Variants;
-use crate::sys::{
-    random::is_seeded,
-    runtime::{Instant, Runtime, sleep_until},
+use crate::{
+    sys::runtime::spawn_on,
+    sys::{
+        random::is_seeded,
+        runtime::{Instant, Runtime, sleep_until},
+    },
 };
 
 /// Allows one log line per interval for each kind of event, and counts the suppressed ones.
@@ -103,7 +106,7 @@ impl LogLimit {
             if let Ok(runtime) = Runtime::try_current() {
                 state.has_task = true;
                 drop(state);
-                runtime.spawn(Summaries(Arc::clone(&self.0)).log_when_due());
+                spawn_on(&runtime, Summaries(Arc::clone(&self.0)).log_when_due());
             }
         }
         line

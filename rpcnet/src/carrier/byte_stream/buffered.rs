@@ -122,7 +122,7 @@ pub(in crate::carrier) mod thread_buffer {
     pub(in crate::carrier) fn take() -> Vec<u8> {
         let mut buffer = SPARE.take();
         buffer.clear();
-        buffer.reserve_exact(super::BUFFER_BYTES);
+        buffer.reserve_exact(super::BUFFER_BYTES + super::TLS_BYTES);
         buffer
     }
 
@@ -153,3 +153,6 @@ pub(in crate::carrier) mod arrived {
 /// The number of bytes that a connection reads or writes at a time. These are nine records: with eight, the headers of
 /// a message whose size is a power of two would need a system call of their own.
 pub(in crate::carrier) const BUFFER_BYTES: usize = 144 * 1024;
+
+/// Room for the headers and tags that TLS adds to these records, so that one read takes a whole batch.
+const TLS_BYTES: usize = 256;

@@ -160,14 +160,12 @@ impl Driver {
         if let Some(peer) = peer.filter(|peer| peer.idle_timeout_ms > 0) {
             self.timers.idle_timeout = self.timers.idle_timeout.min(Duration::from_millis(peer.idle_timeout_ms));
         }
-        // This also restarts the path's timeout. Data that has waited during a pause must not make it expire.
-        self.path.set_idle_timeout(self.timers.idle_timeout);
+        self.path.restart_idle_timeout(self.timers.idle_timeout, now - self.started_at);
         self.path.record_received();
         let new_bytes = (stream_bytes as usize).wrapping_sub(self.path.stream_bytes_received());
         if new_bytes > 0 {
             self.path.record_stream_bytes_received(new_bytes);
         }
-        self.path.record_activity(now - self.started_at);
         if let Some(rtt) = self.in_flight.on_answered(pongs, now) {
             self.path.record_round_trip(rtt);
         }
@@ -215,11 +213,11 @@ impl Driver {
             self.unsent = None;
             shared.with(Mux::written);
         }
-        let mut batch = Batch::new(thread_buffer::take(), self.socket.is_write_vectored());
-        shared.with(|mux| {
+        let batch = shared.with(|mux| {
             if !mux.may_transmit() {
-                return;
+                return None;
             }
+            let mut batch = Batch::new(thread_buffer::take(), self.socket.is_write_vectored());
             let pings = mux.pings;
             let stream_bytes = mux.transmit(&mut batch, self.in_flight.budget(mux.peers_bulk, now));
             // This is recorded under the lock, so that it is final once the connection is closed.
@@ -231,7 +229,9 @@ impl Driver {
             if mux.pings > pings {
                 self.in_flight.on_ping(mux.pings, mux.peers_bulk, now);
             }
+            Some(batch)
         });
+        let Some(batch) = batch else { return Poll::Ready(Ok(())) };
         let mut written = Poll::Ready(Ok(()));
         if !batch.is_empty() {
             self.timers.on_sent(now);

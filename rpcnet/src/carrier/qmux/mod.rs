@@ -252,6 +252,10 @@ impl ReceiveStream {
 
     pub(super) fn pause(&self) {}
 
+    pub(super) fn expect_end_within(&self, bytes: usize) {
+        self.shared.with(|mux| mux.expect_end_within(self.id, bytes));
+    }
+
     pub(super) fn poll_failure(&mut self, cx: &Context<'_>) -> Poll<RpcError> {
         self.shared.with(|mux| mux.poll_failure(self.id, cx))
     }

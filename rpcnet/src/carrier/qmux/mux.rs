@@ -171,7 +171,7 @@ impl Mux {
     pub(super) fn poll_receive(&mut self, id: u64, cx: &Context<'_>) -> Poll<Result<Option<Bytes>, RpcError>> {
         let Some(receiving) = self.receiving(id) else { return Poll::Ready(Err(stream_reset())) };
         if let Some(chunk) = receiving.pop() {
-            if receiving.window.release(chunk.len() as u64) {
+            if receiving.window.release(chunk.len() as u64) && receiving.may_need_window() {
                 self.schedule(id);
             }
             self.release(chunk.len());
@@ -181,6 +181,12 @@ impl Mux {
             return Poll::Ready(Ok(None));
         }
         self.poll_failure(id, cx).map(Err)
+    }
+
+    pub(super) fn expect_end_within(&mut self, id: u64, bytes: usize) {
+        if let Some(receiving) = self.receiving(id) {
+            receiving.expected_end = Some(receiving.window.used + bytes as u64);
+        }
     }
 
     pub(super) fn poll_failure(&mut self, id: u64, cx: &Context<'_>) -> Poll<RpcError> {

@@ -51,7 +51,10 @@ impl Shared {
     pub(super) fn with_state<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
         let mut state = self.state.lock();
         let result = change(&mut state);
-        self.release(state);
+        let State { mux, task } = &*state;
+        if !mux.wakers.is_empty() || mux.has_changed || task.is_some() && mux.needs_driver() {
+            self.release(state);
+        }
         result
     }
 
@@ -60,12 +63,12 @@ impl Shared {
         let is_corked = self.corks.load(Ordering::Relaxed) > 0 && mux.end.is_none();
         let task = task.take_if(|_| mux.needs_driver() && !is_corked);
         // Usually there is at most one waker, and the list keeps its memory.
-        let wakers = if mux.wakers.len() > 1 { mem::take(&mut mux.wakers) } else { Vec::new() };
+        let wakers = (mux.wakers.len() > 1).then(|| mem::take(&mut mux.wakers));
         let only_waker = mux.wakers.pop();
         let has_changed = mem::take(&mut mux.has_changed);
         drop(state);
-        for waker in wakers {
-            waker.wake();
+        if let Some(wakers) = wakers {
+            wakers.into_iter().for_each(Waker::wake);
         }
         if let Some(waker) = only_waker {
             waker.wake();

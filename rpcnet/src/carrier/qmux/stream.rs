@@ -114,6 +114,8 @@ pub(super) struct Receiving {
     /// Copies of the data, so that a few unread bytes cannot keep a whole receive buffer allocated.
     chunks: VecDeque<Vec<u8>>,
     pub(super) window: Window,
+    /// The offset by which the peer has probably sent everything.
+    pub(super) expected_end: Option<u64>,
     pub(super) end: Option<End>,
     pub(super) is_dropped: bool,
     is_stop_sent: bool,
@@ -199,6 +201,12 @@ impl Receiving {
         let more = more.ok_or(Violation::FINAL_SIZE)?;
         self.end = self.end.or(end);
         if self.window.take(more) && connection.take(more) { Ok(()) } else { Err(Violation::FLOW_CONTROL) }
+    }
+
+    /// Returns `false` while the window covers the expected data. Each move of it costs both ends a system call.
+    pub(super) fn may_need_window(&self) -> bool {
+        let Window { used, limit, .. } = self.window;
+        used == limit || self.expected_end.is_none_or(|end| end > limit)
     }
 
     pub(super) fn push(&mut self, data: &[u8]) {

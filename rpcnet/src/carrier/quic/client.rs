@@ -36,6 +36,7 @@ use crate::{
     certificates::check_server_name,
     config::ClientSettings,
     proto::ALPN,
+    sys::runtime::spawn_on,
     sys::{RECHECK_INTERVAL, closed_port::wait_closed, error_queue, port},
 };
 
@@ -161,7 +162,7 @@ impl SocketCloser {
     /// Leaves time for telling the peer.
     pub(super) fn close_soon(self) {
         let Ok(runtime) = Runtime::try_current() else { return };
-        runtime.spawn(async move {
+        spawn_on(&runtime, async move {
             sleep(CLOSING_TIME).await;
             if self.endpoint.strong_count() == 0 {
                 self.socket.end();
@@ -231,7 +232,7 @@ impl Drop for HandshakeGuard {
     fn drop(&mut self) {
         if let (Some(endpoint), Ok(runtime)) = (self.endpoint.upgrade(), Runtime::try_current()) {
             let end = (self.started + CLOSING_TIME).max(Instant::now() + CLOSE_GRACE);
-            runtime.spawn(async move {
+            spawn_on(&runtime, async move {
                 // If the server has just accepted the connection, QUIC tells it that the connection is closed.
                 sleep_until(end).await;
                 endpoint.end();

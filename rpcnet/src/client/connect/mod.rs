@@ -48,9 +48,16 @@ async fn start_session<W: Future<Output = RpcError> + Send + 'static>(
     settings: CallingSettings,
     load_reports: &LoadReports,
     answers: &AttemptAnswers<'_>,
-    watch: impl FnOnce(Arc<CallPermits>) -> W,
+    watch: impl FnOnce(Arc<CallPermits>) -> W + Send + Sync,
 ) -> Result<Arc<Connection>, RpcError> {
-    let open = || Connection::open((Arc::clone(&carrier), acceptor), settings, load_reports, watch);
+    let open = || {
+        Connection::open(
+            (Arc::clone(&carrier), acceptor),
+            settings,
+            load_reports,
+            Box::new(|permits| Box::pin(watch(permits))),
+        )
+    };
     tokio::select! {
         opened = open() => opened.map_err(|error| {
             // A truncated stream counts as a refusal, because a server that is shutting down drops its streams before

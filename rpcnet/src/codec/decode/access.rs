@@ -24,28 +24,32 @@ pub(super) struct Elements<'a, 'de> {
 }
 
 impl Elements<'_, '_> {
-    #[inline(always)]
-    fn next<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, DecodeError>) -> Result<Option<T>, DecodeError> {
-        match self.left.checked_sub(1) {
-            Some(left) => {
-                *self.left = left;
-                read(self).map(Some)
-            }
-            None => Ok(None),
-        }
-    }
-
     /// Skips the next key if it is one of the expected fields, and returns this field.
     ///
     /// Peers encode the fields of a struct in order. Comparing the bytes with the expected name is much faster than
     /// decoding a string, which must be checked for valid UTF-8.
-    #[inline(always)]
     fn known_field(&mut self) -> Option<&'static str> {
+        if let (None, [field, rest @ ..]) = (&self.names, self.fields)
+            && self.decoder.cursor.skip_short_name(field)
+        {
+            self.fields = rest;
+            return Some(field);
+        }
+        self.search_field()
+    }
+
+    #[inline(never)]
+    fn search_field(&mut self) -> Option<&'static str> {
         let keys = self.names.as_mut().unwrap_or(&mut self.decoder.cursor);
-        let mut fields = self.fields.iter();
-        let field = fields.find(|field| keys.skip_string(field))?;
-        self.fields = fields.as_slice();
-        Some(field)
+        let mut fields = self.fields;
+        while let [field, rest @ ..] = fields {
+            if keys.skip_string(field) {
+                self.fields = rest;
+                return Some(field);
+            }
+            fields = rest;
+        }
+        None
     }
 }
 
@@ -54,13 +58,13 @@ impl<'de> MapAccess<'de> for Elements<'_, 'de> {
 
     #[inline(always)]
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, DecodeError> {
-        self.next(|elements| {
-            if let Some(field) = elements.known_field() {
-                return seed.deserialize(BorrowedStrDeserializer::new(field));
-            }
-            elements.decoder.memory.add_key::<S::Value>()?;
-            key(elements.decoder, &mut elements.names, seed)
-        })
+        let Some(left) = self.left.checked_sub(1) else { return Ok(None) };
+        *self.left = left;
+        if let Some(field) = self.known_field() {
+            return seed.deserialize(BorrowedStrDeserializer::new(field)).map(Some);
+        }
+        self.decoder.memory.add_key::<S::Value>()?;
+        key(self.decoder, &mut self.names, seed).map(Some)
     }
 
     #[inline(always)]
@@ -95,7 +99,7 @@ impl<'de> MapAccess<'de> for Elements<'_, 'de> {
     }
 }
 
-/// The values of a row, for a visitor that expects exactly its fields. Their memory is counted with the struct.
+/// The values of a struct, without their names. Their memory is counted with the struct.
 pub(super) struct RowValues<'a, 'de> {
     pub(super) decoder: &'a mut Decoder<'de>,
     pub(super) left: &'a mut u32,
@@ -116,6 +120,10 @@ impl<'de> SeqAccess<'de> for RowValues<'_, 'de> {
         *self.left = left;
         self.decoder.typed().map(Some).map_err(|error| error.in_element(*self.left))
     }
+
+    fn size_hint(&self) -> Option<usize> {
+        size_hint(*self.left)
+    }
 }
 
 /// Decodes a key from the `names` of a row, or else from the message.
@@ -125,10 +133,17 @@ fn key<'de, S: DeserializeSeed<'de>>(
     names: &mut Option<Cursor<'de>>,
     seed: S,
 ) -> Result<S::Value, DecodeError> {
-    names.iter_mut().for_each(|names| mem::swap(names, &mut decoder.cursor));
+    swap_names(names, &mut decoder.cursor);
     let key = seed.deserialize(&mut *decoder);
-    names.iter_mut().for_each(|names| mem::swap(names, &mut decoder.cursor));
+    swap_names(names, &mut decoder.cursor);
     key
+}
+
+#[inline]
+fn swap_names<'de>(names: &mut Option<Cursor<'de>>, cursor: &mut Cursor<'de>) {
+    if let Some(names) = names {
+        mem::swap(names, cursor);
+    }
 }
 
 /// Returns the number of remaining elements, or `None` if it is large. Some types reserve memory for this number, and

@@ -1,7 +1,6 @@
 //! Stores the lists of field names that a message or a stream defines.
 
 use std::{
-    any::type_name,
     ops::Range,
     sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
 };
@@ -12,7 +11,11 @@ use crate::codec::{cursor::Cursor, marker::*, value_memory::ValueMemory};
 /// The lists of field names that the receiver of a message or a stream knows.
 #[doc(hidden)]
 #[derive(Debug, Default)]
-pub struct ReceivedLists {
+pub struct ReceivedLists(Option<Box<Known>>);
+
+/// The content of [`ReceivedLists`], which most messages do not need.
+#[derive(Debug, Default)]
+struct Known {
     lists: Vec<List>,
     /// The encoded names of all lists.
     names: Vec<u8>,
@@ -21,7 +24,7 @@ pub struct ReceivedLists {
 #[derive(Debug)]
 struct List {
     length: u32,
-    /// The position in [`ReceivedLists::names`].
+    /// The position in [`Known::names`].
     names: Range<usize>,
     /// Identifies the type of the last call of [`Row::is_in_order_for`]. The atomics keep streams `Sync`.
     compared_with: [AtomicUsize; 2],
@@ -38,15 +41,44 @@ pub(super) struct Row<'a> {
 
 impl ReceivedLists {
     /// Reads the lists at the start of a message.
-    #[inline]
+    #[inline(always)]
     pub(super) fn read(&mut self, cursor: &mut Cursor<'_>, memory: &ValueMemory<'_>) -> Result<(), DecodeError> {
+        match cursor.buffered().first() {
+            None | Some(&ROW) => self.read_all(cursor, memory),
+            Some(_) => Ok(()),
+        }
+    }
+
+    #[inline]
+    fn read_all(&mut self, cursor: &mut Cursor<'_>, memory: &ValueMemory<'_>) -> Result<(), DecodeError> {
         while cursor.peek().ok() == Some(ROW) && cursor.second() == Some(LIST[1]) {
             // A stream ends after an error, and its lists no longer count towards the memory limit.
-            self.read_list(cursor, memory).inspect_err(|_| *self = Self::default())?;
+            self.0.get_or_insert_default().read_list(cursor, memory).inspect_err(|_| *self = Self::default())?;
         }
         Ok(())
     }
 
+    /// Ends a message. Forgets all lists if they are too large to keep, as the sender does.
+    #[inline]
+    pub(super) fn end_message(&mut self) {
+        self.0.take_if(|known| known.names.len() > KEPT_LIST_BYTES_MAX);
+    }
+
+    /// Returns the names for a row that refers to the list with this number.
+    #[inline]
+    pub(super) fn row(&self, number: u8) -> Option<Row<'_>> {
+        let known = self.0.as_ref()?;
+        known.lists.get(usize::from(number)).map(|list| Row { list, all_names: &known.names })
+    }
+
+    /// Returns the memory of the lists in bytes.
+    #[inline]
+    pub(crate) fn bytes(&self) -> usize {
+        self.0.as_ref().map_or(0, |known| known.names.capacity() + known.lists.capacity() * size_of::<List>())
+    }
+}
+
+impl Known {
     #[inline(never)]
     fn read_list(&mut self, cursor: &mut Cursor<'_>, memory: &ValueMemory<'_>) -> Result<(), DecodeError> {
         if self.lists.len() == usize::from(LISTS_MAX) {
@@ -76,26 +108,6 @@ impl ReceivedLists {
         self.lists.push(List { length, names: start..start + bytes, compared_with, is_in_order });
         Ok(())
     }
-
-    /// Ends a message. Forgets all lists if they are too large to keep, as the sender does.
-    #[inline]
-    pub(super) fn end_message(&mut self) {
-        if self.names.len() > KEPT_LIST_BYTES_MAX {
-            *self = Self::default();
-        }
-    }
-
-    /// Returns the names for a row that refers to the list with this number.
-    #[inline]
-    pub(super) fn row(&self, number: u8) -> Option<Row<'_>> {
-        self.lists.get(usize::from(number)).map(|list| Row { list, all_names: &self.names })
-    }
-
-    /// Returns the memory of the lists in bytes.
-    #[inline]
-    pub(crate) fn bytes(&self) -> usize {
-        self.names.capacity() + self.lists.capacity() * size_of::<List>()
-    }
 }
 
 impl<'a> Row<'a> {
@@ -120,19 +132,19 @@ impl<'a> Row<'a> {
         }
     }
 
-    /// Returns whether the visitor `V` can read the values without their names: the row has exactly the visitor's
-    /// `fields`, in their order, and serde has derived the visitor.
+    /// Returns whether the visitor with this type name can read the values without their names: the row has exactly the
+    /// visitor's `fields`, in their order, and serde has derived the visitor.
     ///
     /// A hand-written visitor may accept only maps, or read a sequence in another order. serde does not mark derived
     /// visitors, except by their name. If that name changes, they get maps too, which is only slower.
     #[inline]
-    pub(super) fn is_in_order_for<V>(self, fields: &'static [&'static str]) -> bool {
-        let visitor = type_name::<V>();
+    pub(super) fn is_in_order_for(self, visitor: &'static str, fields: &'static [&'static str]) -> bool {
         if self.len() as usize != fields.len() {
             return false;
         }
-        let [last_visitor, last_fields] = self.list.compared_with.each_ref().map(|address| address.load(Relaxed));
-        if last_visitor != visitor.as_ptr().addr() || last_fields != fields.as_ptr().addr() {
+        let [last_visitor, last_fields] = &self.list.compared_with;
+        if last_visitor.load(Relaxed) != visitor.as_ptr().addr() || last_fields.load(Relaxed) != fields.as_ptr().addr()
+        {
             self.compare(visitor, fields);
         }
         self.list.is_in_order.load(Relaxed)

@@ -8,7 +8,7 @@ use serde::{
     },
 };
 
-use super::{EncodeError, Encoder, lists::TreePosition, replace_header, write_long_header, write_string};
+use super::{EncodeError, Encoder, lists::TreePosition, replace_header, write_long_header, write_name};
 use crate::codec::marker::*;
 
 #[derive(Clone, Copy)]
@@ -93,7 +93,7 @@ macro_rules! structs {
             ) -> Result<(), EncodeError> {
                 match &mut self.names {
                     Some(place) => *place = self.encoder.lists.follow(*place, name),
-                    None => write_string(self.encoder.out, name)?,
+                    None => write_name(self.encoder.out, name)?,
                 }
                 value.serialize(&mut *self.encoder)
             }

@@ -107,7 +107,7 @@ impl SentLists {
     fn add_root(&mut self) {
         if self.nodes.is_empty() {
             // Each open stream keeps its nodes, and most items have few fields.
-            self.nodes.reserve(4);
+            self.nodes.reserve(8);
             self.nodes.push(Node::new("", NONE));
         }
     }

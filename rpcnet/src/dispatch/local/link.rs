@@ -17,6 +17,7 @@ use crate::{
     call::CancelHandle,
     channel::LocalStream,
     proto::{CloseCode, Status},
+    sys::runtime::spawn_on,
     target::{Link, PeerKey},
 };
 
@@ -85,7 +86,7 @@ impl Link for LocalLink {
         self.is_closed.store(true, Ordering::SeqCst);
         let calls = mem::take(&mut *self.calls.lock());
         // An eviction can start under the lock of a queue, so a task cancels the streams.
-        self.runtime.spawn(async move {
+        spawn_on(&self.runtime, async move {
             for (call, stream) in calls {
                 let Some(stream) = stream.upgrade() else {
                     call.cancel();

@@ -18,7 +18,7 @@ use std::{
     time::Duration,
 };
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 pub(super) use ledger::{Answer, ConnectionId, HoldingId};
 pub(super) use rules::{Claim, Line, MemoryLimits, Standing, WhenFull, purpose_of};
@@ -76,6 +76,11 @@ impl Memory {
     pub(super) fn with<T>(self: &Arc<Self>, change: impl FnOnce(&mut Ledger) -> T) -> T {
         let mut ledger = self.ledger.lock();
         let result = change(&mut ledger);
+        self.after_change(ledger);
+        result
+    }
+
+    fn after_change(self: &Arc<Self>, mut ledger: MutexGuard<'_, Ledger>) {
         if ledger.is_plentiful() != self.is_plentiful() {
             self.is_plentiful.store(ledger.is_plentiful(), Ordering::Relaxed);
         }
@@ -86,7 +91,6 @@ impl Memory {
         if needs_checks {
             spawn(Checker(Some(Arc::clone(self))).run());
         }
-        result
     }
 }
 

@@ -4,7 +4,9 @@ use std::sync::{Arc, Once, Weak};
 
 use parking_lot::Mutex;
 
-use crate::{RemoteCaller, dispatch::LocalSession, server::ServerShared, sys::random::RepeatableMap};
+use crate::{
+    RemoteCaller, dispatch::LocalSession, server::ServerShared, sys::random::RepeatableMap, sys::runtime::spawn_on,
+};
 
 /// The sessions of a server's channels. Concurrent calls of one caller share a session, even if a gateway asks for
 /// a channel for each of them.
@@ -23,7 +25,7 @@ impl LocalSessions {
         let Self { by_caller, stop_task } = &server.local_sessions;
         stop_task.call_once(|| {
             let task = cancel_when_stopped(Arc::clone(server));
-            server.host.application.spawn(task);
+            spawn_on(&server.host.application, task);
         });
         let mut sessions = by_caller.lock();
         let existing = sessions.get(&caller).and_then(Weak::upgrade);

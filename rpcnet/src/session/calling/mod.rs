@@ -50,7 +50,7 @@ use crate::{
     reflection::internal::{CalledSchema, Check, Comparison, ComparisonTask, ServerSchemas},
     sys::{
         Latch,
-        runtime::{Instant, Runtime, sleep, timeout, timeout_at},
+        runtime::{Instant, Runtime, sleep, spawn_on, timeout, timeout_at},
     },
     target::Link,
     waiting::Stopwatch,
@@ -274,7 +274,7 @@ impl Connection {
     #[cold]
     fn start_comparison(self: &Arc<Self>, task: ComparisonTask) {
         let this = Arc::clone(self);
-        self.runtime.spawn(async move {
+        spawn_on(&self.runtime, async move {
             let this = &this;
             let call = |call: UnaryCall, message| async move {
                 let permit = this.acquire(&call).await?;
@@ -297,7 +297,7 @@ impl Connection {
     }
 
     /// Returns the optional fields for the head of a request.
-    #[inline]
+    #[inline(always)]
     fn request_fields(
         &self,
         called: CalledSchema,

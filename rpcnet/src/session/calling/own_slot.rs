@@ -11,7 +11,7 @@ use crate::{
     RpcError,
     outgoing::StreamingCall,
     proto::{FrameKind, SlotLookup},
-    sys::runtime::{sleep, sleep_until},
+    sys::runtime::{sleep, sleep_until, spawn_on},
 };
 
 /// Bounds the memory for a server that never answers. It is the size of the largest pool.
@@ -63,7 +63,7 @@ impl Connection {
     /// keep the stream's slot.
     pub(super) fn outlast_cancellation(self: &Arc<Self>) {
         let connection = Arc::clone(self);
-        self.runtime.spawn(async move {
+        spawn_on(&self.runtime, async move {
             sleep(CANCELLATION_LEAD).await;
             drop(connection);
         });

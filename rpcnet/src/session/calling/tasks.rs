@@ -11,7 +11,7 @@ use std::{
 };
 
 use bytes::{BufMut, BytesMut};
-use futures::future::OptionFuture;
+use futures::future::{BoxFuture, OptionFuture};
 use parking_lot::Mutex;
 
 use super::{
@@ -33,7 +33,7 @@ use crate::{
     reflection::internal::ServerSchemas,
     sys::{
         Latch,
-        runtime::{Instant, Runtime, spawn},
+        runtime::{Instant, Runtime, spawn, spawn_on},
     },
     target::Link,
 };
@@ -88,15 +88,12 @@ impl Connection {
     ///
     /// The future that `watch` returns runs as long as the connection. If it completes, the connection is closed with
     /// its error.
-    pub(crate) async fn open<W>(
+    pub(crate) async fn open(
         (carrier, mut acceptor): Connected,
         settings: CallingSettings,
         load_reports: &LoadReports,
-        watch: impl FnOnce(Arc<CallPermits>) -> W,
-    ) -> Result<Arc<Self>, RpcError>
-    where
-        W: Future<Output = RpcError> + Send + 'static,
-    {
+        watch: Box<dyn FnOnce(Arc<CallPermits>) -> BoxFuture<'static, RpcError> + Send + Sync + '_>,
+    ) -> Result<Arc<Self>, RpcError> {
         static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
         let opened_at = Instant::now();
         let (mut control, mut send, hello, schemas) = greet(&carrier, &settings, load_reports).await?;
@@ -136,7 +133,7 @@ impl Connection {
         let (lane, driver) = open_lane(&carrier, &permits, load_reports).await?;
         let driver = driver.of_first_lane();
         // The futures are boxed, because the task would otherwise store them twice.
-        let watch = Box::pin(watch(Arc::clone(&permits)));
+        let watch = watch(Arc::clone(&permits));
         let stream_permits = StreamPermits::new(carrier.streams_max());
         let health =
             ConnectionHealth::new(Arc::clone(&permits), Arc::clone(carrier.path()), settings.tolerated_silence);
@@ -274,7 +271,7 @@ impl Shared {
     /// Runs a lane in its own task, because it is woken for every call. When the lane ends, closes the connection.
     fn spawn_lane(self: &Arc<Self>, mut driver: Driver, runtime: &Runtime) {
         let shared = Arc::clone(self);
-        runtime.spawn(async move {
+        spawn_on(runtime, async move {
             let error = driver.run().await;
             // The connection stays open if it is draining, because a server that shuts down ends each lane before it
             // closes the connection.

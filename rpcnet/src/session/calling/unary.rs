@@ -18,7 +18,7 @@ use crate::{
     codec::Scratch,
     interceptors::{AttemptInterceptors, Call, RunningAttempt},
     outgoing::{AnyRequest, Encode, UnaryCall, expired_unsent},
-    proto::{Fields, LANE_MESSAGE_BYTES_MAX, Status},
+    proto::{LANE_MESSAGE_BYTES_MAX, Status},
     reflection::internal::Check,
     sys::runtime::{Instant, is_elsewhere},
 };
@@ -183,6 +183,7 @@ impl Connection {
         }
     }
 
+    #[inline]
     fn submit<'a>(
         &'a self,
         (permit, unsent): (CallPermit<'a>, Option<UnsentPermit>),
@@ -192,8 +193,9 @@ impl Connection {
         waker: &Waker,
     ) -> Result<Submitted<'a>, RpcError> {
         let time_left_ms = call.time_left_ms(now).ok_or_else(expired_unsent)?;
-        let fields = self.request_fields(call.schema, metadata, call.encoding, call.forwarded_user.clone())?;
-        let fields = Fields { depth: call.depth, pacing: call.paced_by.as_ref().and_then(Context::pacing), ..fields };
+        let mut fields = self.request_fields(call.schema, metadata, call.encoding, call.forwarded_user.clone())?;
+        fields.depth = call.depth;
+        fields.pacing = call.paced_by.as_ref().and_then(Context::pacing);
         if let Some(message) = request.large() {
             return self.submit_large((permit, None), call, fields, message).map(Submitted::Sent);
         }

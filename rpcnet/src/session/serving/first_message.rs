@@ -118,6 +118,9 @@ impl<'a> FirstMessage<'a> {
             }
             _ => {}
         }
+        if let Flow::Waiting(size) | Flow::Size(size) = self.flow {
+            frames.expect_only_message(size);
+        }
         memory.await_data();
         let arriving = ArrivingMessage::request(memory, unannounced, self.is_forwarded.then_some(forwarded));
         incoming::message(share, frames, arriving).await?.ok_or_else(|| FrameKind::End.unexpected())

@@ -46,7 +46,7 @@ impl ResponseQueue {
         if self.is_closed.load(Ordering::Relaxed) {
             return;
         }
-        reply.head(call_id).put(&mut completed.frames, message);
+        reply.put(call_id, &mut completed.frames);
         completed.message_bytes += message.len();
         if let Some(permit) = permit {
             completed.permits.push(permit);
@@ -72,9 +72,14 @@ impl ResponseQueue {
         self.lane.register(cx.waker());
     }
 
-    /// Swaps the completed calls with the lane's empty buffers.
-    pub(crate) fn swap(&self, buffers: &mut CompletedCalls) {
-        mem::swap(&mut *self.completed.lock(), buffers);
+    /// Swaps the completed calls with the lane's empty buffers. Returns `false` instead if there are none.
+    pub(crate) fn swap(&self, buffers: &mut CompletedCalls) -> bool {
+        let mut completed = self.completed.lock();
+        let has_any = !completed.frames.is_empty() || !completed.call_ids.is_empty();
+        if has_any {
+            mem::swap(&mut *completed, buffers);
+        }
+        has_any
     }
 
     /// Discards all responses, including those of handlers that are still running. Their calls would otherwise count as

@@ -7,7 +7,7 @@ mod tasks;
 #[path = "timers.rs"]
 mod timers;
 
-pub(crate) use tasks::{AbortHandle, JoinHandle, JoinSet, Runtime, spawn};
+pub(crate) use tasks::{AbortHandle, JoinHandle, JoinSet, Runtime, spawn, spawn_on};
 pub(crate) use timers::{Sleep, sleep, sleep_until, timeout, timeout_at};
 // These two need no runtime.
 pub(crate) use tokio::task::{unconstrained, yield_now};

@@ -22,10 +22,10 @@ impl Runtime {
     pub(crate) fn try_current() -> Result<Self, Infallible> {
         Ok(Self)
     }
+}
 
-    pub(crate) fn spawn<F: Future<Output: Send> + Send + 'static>(&self, task: F) -> JoinHandle<F::Output> {
-        spawn(task)
-    }
+pub(crate) fn spawn_on(_: &Runtime, task: impl Future<Output = ()> + Send + 'static) {
+    spawn(task);
 }
 
 pub(crate) fn spawn<F: Future<Output: Send> + Send + 'static>(task: F) -> JoinHandle<F::Output> {

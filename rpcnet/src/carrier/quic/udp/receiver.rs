@@ -76,7 +76,7 @@ impl Receiver {
     }
 
     /// Calls `on_packet` for each packet of a batch from the socket or the backlog.
-    fn receive(&mut self, mut on_packet: impl FnMut(Header<Tuple>, &mut [u8])) {
+    fn receive(&mut self, on_packet: &mut dyn FnMut(Header<Tuple>, &mut [u8])) {
         let mut buffers = BUFFERS.take().unwrap_or_default();
         let end = (self.socket.local_addr(), self.is_server);
         let is_direct = mem::take(&mut self.is_direct);
@@ -84,21 +84,21 @@ impl Receiver {
         self.has_received = received > 0 || self.has_backlog();
         match &mut self.backlog {
             Some(backlog) if received == SLOTS || !backlog.is_empty() => {
-                buffers.for_each(received, end, |header, packet| defer(backlog, header, packet));
+                buffers.for_each(received, end, &mut |header, packet| defer(backlog, header, packet));
                 for _ in 1..BATCHES_MAX {
                     if !may_have_more {
                         break;
                     }
                     let received;
                     (received, may_have_more) = self.socket.receive(&mut buffers, SLOTS, is_direct);
-                    buffers.for_each(received, end, |header, packet| defer(backlog, header, packet));
+                    buffers.for_each(received, end, &mut |header, packet| defer(backlog, header, packet));
                 }
                 backlog.process(on_packet);
             }
             // A single packet needs no time limit, which saves reading the clock.
             Some(backlog) if buffers.has_several_packets(received) => {
                 let until = Instant::now() + BURST_TIME_MAX;
-                buffers.for_each(received, end, |header, packet| match Instant::now() > until {
+                buffers.for_each(received, end, &mut |header, packet| match Instant::now() > until {
                     true => defer(backlog, header, packet),
                     false => on_packet(header, packet),
                 });
@@ -136,7 +136,7 @@ impl Receive for Receiver {
     }
 
     fn for_each(&mut self, mut on_packet: impl FnMut(Header<Tuple>, &mut [u8])) {
-        let Some(steering) = self.steering.take() else { return self.receive(on_packet) };
+        let Some(steering) = self.steering.take() else { return self.receive(&mut on_packet) };
         let passed = steering.take_packets();
         let has_passed = !passed.is_empty();
         for (header, mut packet) in passed {
@@ -146,7 +146,7 @@ impl Receive for Receiver {
                 None => on_packet(header, &mut packet),
             }
         }
-        self.receive(|header, packet| {
+        self.receive(&mut |header, packet| {
             if !steering.pass_on(header, packet) {
                 on_packet(header, packet);
             }
@@ -188,7 +188,7 @@ impl Buffers {
         &mut self,
         received: usize,
         (local_addr, is_server): (SocketAddr, bool),
-        mut on_packet: impl FnMut(Header<Tuple>, &mut [u8]),
+        on_packet: &mut dyn FnMut(Header<Tuple>, &mut [u8]),
     ) {
         for (slot, meta) in self.slots.chunks_exact_mut(SLOT_BYTES).zip(&self.metas[..received]) {
             if !can_be_answered(meta) {

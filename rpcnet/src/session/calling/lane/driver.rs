@@ -15,7 +15,7 @@ use crate::{
     RpcError,
     call::Response,
     carrier::{Path, ReceiveStream, SendStream},
-    proto::{Frame, FrameKind, FrameReader, ProtocolError, ResponseHead, StreamKind, read_load},
+    proto::{Frame, FrameKind, FrameReader, ProtocolError, ResponseHead, Status, StreamKind, read_load},
     session::calling::{load_reports::LoadReports, permits::draining_error},
     sys::{
         Gather,
@@ -151,9 +151,12 @@ impl Driver {
                 Poll::Ready(None) => return Err(ProtocolError::Truncated.into()),
                 Poll::Pending => return Ok(()),
             }
-            while let Some(Frame { kind, payload }) = self.reader.next()? {
+            while let Some(Frame { kind, mut payload }) = self.reader.next()? {
                 frames += 1;
                 match kind {
+                    FrameKind::Response if let Some(call_id) = ResponseHead::read_plain(&mut payload) => {
+                        self.exchange.responses.push((call_id, Ok(Response::of(Status::Ok, payload))));
+                    }
                     FrameKind::Response => {
                         let (head, message) = ResponseHead::read(payload)?;
                         self.exchange.responses.push((head.call_id, Response::from_frame(head, message)));

@@ -83,6 +83,7 @@ impl Lane {
 
     /// Appends a request to the next batch. The response wakes `waker`, unless the call has been polled with another
     /// waker since.
+    #[inline]
     pub(crate) fn submit(
         &self,
         permit: CallPermit<'_>,
@@ -101,10 +102,9 @@ impl Lane {
         // The permit stays in use until the id of the call is free again.
         permit.forget();
         let state_ref = &mut *state;
-        let head = RequestHead::new(state_ref.pending.next_id(), request.time_left_ms, request.method_id)
-            .with_fields(request.fields.clone());
+        let head = (state_ref.pending.next_id(), request.time_left_ms, request.method_id);
         let at = state_ref.out.position();
-        head.put(state_ref.out.end(), request.message);
+        RequestHead::put_parts(head, request.fields, state_ref.out.end(), request.message);
         let due_before = state_ref.pending.next_due();
         let id = state_ref.pending.insert(waker, request.timers, at);
         if let Some(call) = request.paced_by {
@@ -119,7 +119,7 @@ impl Lane {
         };
         drop(state);
         wake(driver);
-        Ok(PendingCall { lane: self, id, is_done: false })
+        Ok(PendingCall { lane: self, id, stage: Stage::Waiting })
     }
 
     /// Completes calls whose responses have arrived, ends expired ones, and takes the next batch if the last one was
@@ -142,7 +142,8 @@ impl Lane {
                 Err(ProtocolError::UnexpectedResponse { id })
             };
             match completed {
-                Ok(waker) => exchange.wakers.extend(waker),
+                Ok(Some(waker)) => exchange.wakers.push(waker),
+                Ok(None) => {}
                 Err(error) => outcome = Err(error),
             }
         }
@@ -273,6 +274,10 @@ impl Lane {
         self.state.lock().close_reason.clone()
     }
 
+    fn poll(&self, id: u32, waker: &Waker) -> Poll<ResponseResult> {
+        self.update(|state| state.pending.poll(id, waker))
+    }
+
     /// Cancels a call that has not received a response.
     fn cancel(&self, id: u32) {
         wake(self.update(|state| {
@@ -377,10 +382,26 @@ pub(crate) struct Exchange {
 pub(crate) struct PendingCall<'a> {
     lane: &'a Lane,
     id: u32,
-    is_done: bool,
+    stage: Stage,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    /// The response will wake the task that has just submitted the call. So the next poll does not look for it.
+    Submitted,
+    Waiting,
+    Done,
 }
 
 impl PendingCall<'_> {
+    fn skip_first_poll(&mut self) {
+        self.stage = Stage::Submitted;
+    }
+
+    fn was_just_submitted(&self) -> bool {
+        self.stage == Stage::Submitted
+    }
+
     /// Ends this call, and others of its lane, if their deadlines have passed.
     pub(crate) fn expire(&self, now: Instant) {
         self.lane.expire(now);
@@ -396,16 +417,23 @@ impl PendingCall<'_> {
 impl Future for PendingCall<'_> {
     type Output = ResponseResult;
 
+    #[inline(always)]
     fn poll(mut self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<ResponseResult> {
-        let response = self.lane.update(|state| state.pending.poll(self.id, cx.waker()));
-        self.is_done = response.is_ready();
+        if mem::replace(&mut self.stage, Stage::Waiting) == Stage::Submitted {
+            return Poll::Pending;
+        }
+        let response = self.lane.poll(self.id, cx.waker());
+        if response.is_ready() {
+            self.stage = Stage::Done;
+        }
         response
     }
 }
 
 impl Drop for PendingCall<'_> {
+    #[inline]
     fn drop(&mut self) {
-        if !self.is_done {
+        if self.stage != Stage::Done {
             self.lane.cancel(self.id);
         }
     }

@@ -86,20 +86,25 @@ impl Pending {
     }
 
     /// Adds a call with the id [`Pending::next_id`].
+    #[inline]
     pub(crate) fn insert(&mut self, waker: &Waker, timers: CallTimers, position: u64) -> u32 {
-        let caller = CallerState::Waiting(waker.clone());
-        let slot = CallSlot { caller, is_outstanding: true, stream: None, timers, position };
-        self.earliest = Some(self.earliest.map_or(timers.due(), |earliest| earliest.min(timers.due())));
-        match self.free.pop() {
-            Some(id) => {
-                self.slots[id as usize] = slot;
-                id
-            }
-            None => {
-                self.slots.push(slot);
-                self.slots.len() as u32 - 1
-            }
+        if self.earliest.is_none_or(|earliest| timers.due() < earliest) {
+            self.earliest = Some(timers.due());
         }
+        let id = self.free.pop().unwrap_or_else(|| {
+            self.slots.push(CallSlot {
+                caller: CallerState::Gone,
+                is_outstanding: true,
+                stream: None,
+                timers,
+                position,
+            });
+            self.slots.len() as u32 - 1
+        });
+        let slot = &mut self.slots[id as usize];
+        (slot.is_outstanding, slot.stream, slot.timers, slot.position) = (true, None, timers, position);
+        slot.caller = CallerState::Waiting(waker.clone());
+        id
     }
 
     /// Keeps the forwarded `call` until the caller with this id has finished.
@@ -189,6 +194,7 @@ impl Pending {
     }
 
     /// Stores a response. Returns the waker of the caller.
+    #[inline]
     pub(crate) fn complete(&mut self, id: u32, response: ResponseResult) -> Result<Option<Waker>, ProtocolError> {
         let Some(slot) = self.slots.get_mut(id as usize).filter(|slot| slot.is_outstanding) else {
             return Err(ProtocolError::UnexpectedResponse { id });
@@ -332,6 +338,7 @@ impl CallSlot {
 
 impl CallerState {
     /// Stores the response for a waiting caller, and returns its waker.
+    #[inline]
     fn complete(&mut self, response: ResponseResult) -> Option<Waker> {
         if !matches!(self, Self::Waiting(_)) {
             return None;

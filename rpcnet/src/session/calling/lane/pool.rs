@@ -46,6 +46,7 @@ impl LanePool {
 
     /// Returns the lane for the next call. Lanes are picked in round-robin order. While calls are held back, all use the
     /// first lane, so that they arrive in order and their delay is predictable.
+    #[inline]
     pub(crate) fn pick(&self) -> &Lane {
         let others = self.others();
         if others.is_empty() || self.first.1.permits.is_held() {

@@ -23,9 +23,6 @@ use crate::{
 pub struct ResponseFuture<'a>(State<'a>);
 
 enum State<'a> {
-    /// The current task has just submitted the call, and the response will wake this task. So the first poll does not
-    /// look for a response.
-    Submitted(PendingCall<'a>),
     OnLane(PendingCall<'a>),
     /// A call with its own timer. Boxed, because few calls need one.
     WithTimer(Box<TimedCall<'a>>),
@@ -49,9 +46,10 @@ struct TimedCall<'a> {
 }
 
 impl<'a> ResponseFuture<'a> {
-    /// Waits for a call that the lane's driver ends at the deadline.
-    pub(crate) fn on_lane(pending: PendingCall<'a>) -> Self {
-        Self(State::Submitted(pending))
+    /// Waits for a call that the lane's driver ends at the deadline. The current task must be the first to poll it.
+    pub(crate) fn on_lane(mut pending: PendingCall<'a>) -> Self {
+        pending.skip_first_poll();
+        Self(State::OnLane(pending))
     }
 
     /// Waits for a call whose caller runs on a different runtime than the connection.
@@ -105,7 +103,7 @@ impl<'a> ResponseFuture<'a> {
         wake_at: Option<Instant>,
         cx: &mut task::Context<'_>,
     ) -> Poll<Option<Result<Response, RpcError>>> {
-        let was_submitted = matches!(self.0, State::Submitted(_));
+        let was_submitted = matches!(&self.0, State::OnLane(pending) if pending.was_just_submitted());
         let is_due = || !was_submitted && wake_at.is_some_and(|wake_at| Instant::now() >= wake_at);
         match self.0.poll(cx) {
             Poll::Ready(response) => Poll::Ready(Some(response)),
@@ -118,8 +116,12 @@ impl<'a> ResponseFuture<'a> {
 impl Future for ResponseFuture<'_> {
     type Output = Result<Response, RpcError>;
 
+    #[inline(always)]
     fn poll(mut self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
-        self.0.poll(cx)
+        match &mut self.0 {
+            State::OnLane(pending) => Pin::new(pending).poll(cx),
+            state => state.poll(cx),
+        }
     }
 }
 
@@ -152,12 +154,7 @@ impl State<'_> {
                 }
                 result
             }),
-            submitted => {
-                if let Self::Submitted(pending) = mem::replace(submitted, Self::Taken) {
-                    *submitted = Self::OnLane(pending);
-                }
-                Poll::Pending
-            }
+            Self::Taken => Poll::Pending,
         }
     }
 }

@@ -147,7 +147,9 @@ impl<'a> Calls<'a> {
     /// Passes the responses of handlers that run in other tasks to the writer.
     pub(super) fn collect_responses(&mut self) {
         let capacity = self.completed.frames.capacity();
-        self.response_queue.swap(&mut self.completed);
+        if !self.response_queue.swap(&mut self.completed) {
+            return;
+        }
         self.writer.put_completed(&mut self.completed);
         for call_id in self.completed.call_ids.drain(..) {
             self.in_flight.remove(&call_id);

@@ -82,14 +82,14 @@ impl<'a> Lane<'a> {
             self.receive.pause();
             return Poll::Pending;
         }
-        self.calls.starter.clock = Instant::now();
         self.calls.collect_responses();
-        let turn_end = self.calls.starter.clock + TURN_TIME;
+        // The turn begins with its first frame, so that a poll that only sends responses reads no clock.
+        let mut turn_end = None;
         loop {
-            let served = self.serve_frames(turn_end);
+            let served = self.serve_frames(&mut turn_end);
             self.calls.count_message_bytes();
             let more = served?;
-            if self.calls.starter.clock > turn_end {
+            if turn_end.is_some_and(|turn_end| self.calls.starter.clock > turn_end) {
                 self.continues_batch = self.may_continue_batch() && self.batch_size.continues(self.calls.starter.clock);
                 if !self.continues_batch {
                     // The turn ends even if the flush is incomplete. The next poll continues it.
@@ -163,7 +163,7 @@ impl<'a> Lane<'a> {
 
     /// Serves the frames that have arrived. Returns `true` if frames are left because the turn has ended, or the
     /// batch is full.
-    fn serve_frames(&mut self, turn_end: Instant) -> Result<bool, RpcError> {
+    fn serve_frames(&mut self, turn_end: &mut Option<Instant>) -> Result<bool, RpcError> {
         if self.reader.is_at_boundary() {
             return Ok(false);
         }
@@ -171,6 +171,7 @@ impl<'a> Lane<'a> {
         // Tasks that a handler spawns run on the application runtime, not on an IO thread.
         let _application = (!host.shares_runtime).then(|| host.application.enter());
         self.calls.starter.clock = Instant::now();
+        let turn_end = *turn_end.get_or_insert_with(|| self.calls.starter.clock + TURN_TIME);
         let batch_bytes_max = self.calls.writer.batch_bytes_max();
         let mut frames = 0_u32;
         while let Some(Frame { kind, payload }) = self.reader.next()? {

@@ -87,9 +87,8 @@ impl<'a> Writer<'a> {
     /// Adds a response to the batch.
     #[inline]
     pub(super) fn put(&mut self, call_id: u32, reply: &Reply) {
-        let message = reply.message.as_slice();
-        self.message_bytes += message.len();
-        reply.head(call_id).put(self.out.end(), message);
+        self.message_bytes += reply.message.as_slice().len();
+        reply.put(call_id, self.out.end());
     }
 
     /// Adds the echo of a client's mark to the batch.
