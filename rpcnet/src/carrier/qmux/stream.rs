@@ -206,7 +206,7 @@ impl Receiving {
     /// Returns `false` while the window covers the expected data. Each move of it costs both ends a system call.
     pub(super) fn may_need_window(&self) -> bool {
         let Window { used, limit, .. } = self.window;
-        used == limit || self.expected_end.is_none_or(|end| end > limit)
+        used == limit || self.expected_end.is_none_or(|end| !(used..=limit).contains(&end))
     }
 
     pub(super) fn push(&mut self, data: &[u8]) {
