@@ -18,7 +18,7 @@ x-client: &client
   RPCNET_CLIENT_CERT: /run/secrets/node.pem
   RPCNET_CLIENT_KEY: /run/secrets/node-key.pem
   RPCNET_CLIENT_SERVER_NAME: node.internal
-  ADMIN_ADDR: 0.0.0.0:9464
+  RPCNET_ADMIN_ADDR: 0.0.0.0:9464
 
 x-node: &node
   <<: *client

@@ -17,7 +17,7 @@ spec:
           args: [load]
           envFrom: [{ configMapRef: { name: load } }]
           env:
-            - { name: ADMIN_ADDR, value: "0.0.0.0:9464" }
+            - { name: RPCNET_ADMIN_ADDR, value: "0.0.0.0:9464" }
             - { name: CALLS_PER_SECOND, value: "50" }
             - { name: SUBSCRIPTIONS, value: "4" }
             - { name: RPCNET_CLIENT_CA_CERT, value: /certs/ca.pem }

@@ -87,7 +87,7 @@ spec:
             preStop: { sleep: { seconds: 3 } }
           resources:
             requests: { cpu: 250m, memory: 64Mi }
-            # At this limit, requests that wait for a worker can take 512 MiB beside the budget.
+            # The budget for messages is an eighth of this, and includes the requests that wait for a worker.
             limits: { memory: 1Gi }
           securityContext:
             allowPrivilegeEscalation: false

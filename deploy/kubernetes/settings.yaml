@@ -5,7 +5,7 @@ metadata:
   name: rpcnet
 data:
   # `[::]` serves IPv4 and IPv6. On nodes whose kernel has no IPv6, use `0.0.0.0`.
-  ADMIN_ADDR: "[::]:9464"
+  RPCNET_ADMIN_ADDR: "[::]:9464"
   RPCNET_SERVER_BIND_ADDR: "[::]:7443"
   RPCNET_SERVER_TCP_FALLBACK: "true"
   # The same address. Without it, an IPv6 address of the pod cannot be advertised.

@@ -5,23 +5,21 @@ use std::{env, time::Duration};
 use anyhow::ensure;
 use futures::{StreamExt, TryFutureExt};
 use rpcnet::{Channel, Client, ClientConfig, RpcError, metrics::CallMetrics};
-use rpcnet_admin::{Admin, Metrics};
+use rpcnet_admin::Metrics;
 use rpcnet_cluster::{ClusterClient, DnsWorkers, metrics::MetricsObserver};
 use tokio::{
     task::JoinSet,
     time::{MissedTickBehavior, interval},
 };
 
-use crate::{service::ShopClient, settings::variable};
+use crate::{
+    service::ShopClient,
+    settings::{self, variable},
+};
 
 /// Makes calls until `stopped` completes. Failed calls are logged, and counted by `rpc_client_call_duration_seconds`.
 pub(crate) async fn run(metrics: Metrics, stopped: impl Future<Output = ()>) -> anyhow::Result<()> {
-    let _admin = Admin::builder()
-        .with_name("load")
-        .with_metrics(metrics)
-        .with_bind_addr(variable::<std::net::SocketAddr>("ADMIN_ADDR", "127.0.0.1:9464")?)
-        .start()
-        .await?;
+    let _admin = settings::admin()?.with_name("load").with_metrics(metrics).start().await?;
     let config = ClientConfig::from_env()?.build()?;
     if let Ok(target) = env::var("TARGET") {
         let client = Client::connect(target, config).await?;

@@ -10,7 +10,7 @@
 //! | variable | meaning |
 //! |---|---|
 //! | `RPCNET_…` | the settings of servers, clients and cluster: see the book's chapter about configuration |
-//! | `ADMIN_ADDR` | the address of the admin endpoint (default: `127.0.0.1:9464`) |
+//! | `RPCNET_ADMIN_ADDR`, `ADMIN_ADDR` | the address of the admin endpoint (default: `127.0.0.1:9464`) |
 //! | `DIRECTORS` | the host name and port of the directors, for the load generator (default: `localhost:7443`) |
 //! | `TARGET` | one target for the load generator, such as `tcp://shop:7443`, instead of `DIRECTORS` |
 //! | `PORT` | the port on all addresses, unless `RPCNET_SERVER_BIND_ADDR` is set |

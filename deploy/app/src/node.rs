@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use rpcnet::{ClientConfig, Server, ServerConfig, Service, ShutdownOutcome, metrics::CallMetrics};
-use rpcnet_admin::{Admin, Metrics};
+use rpcnet_admin::Metrics;
 use rpcnet_cluster::{ClusterClient, ClusterConfig, ClusterServer, ServerBuilderExt, metrics::MetricsObserver};
 use tokio::sync::oneshot;
 
 use crate::{
     service::{ShopServer, Worker},
-    settings::{address_of_platform, advertised_address, variable},
+    settings::{self, address_of_platform, advertised_address, variable},
 };
 
 /// Runs a worker until `stopped` completes.
@@ -63,12 +63,11 @@ async fn start(service: impl Service) -> anyhow::Result<ClusterServer> {
 /// Provides the admin endpoint until `stopped` completes, and then shuts down the server after completing the calls in
 /// flight.
 async fn serve(server: ClusterServer, metrics: Metrics, stopped: impl Future<Output = ()>) -> anyhow::Result<()> {
-    let _admin = Admin::builder()
+    let _admin = settings::admin()?
         .with_name(server.cluster().local_node_id().as_str())
         .with_metrics(metrics)
         .with_server(server.monitor())
         .with_cluster(server.cluster().clone())
-        .with_bind_addr(variable::<std::net::SocketAddr>("ADMIN_ADDR", "127.0.0.1:9464")?)
         .start()
         .await?;
     stopped.await;

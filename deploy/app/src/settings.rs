@@ -17,6 +17,15 @@ where
     text.parse().with_context(|| format!("{name}: invalid value `{text}`"))
 }
 
+/// Returns the builder of the admin endpoint. It listens on `RPCNET_ADMIN_ADDR`, unless the older `ADMIN_ADDR` is set.
+pub(crate) fn admin() -> anyhow::Result<rpcnet_admin::AdminBuilder> {
+    let builder = rpcnet_admin::Admin::builder();
+    if env::var_os("ADMIN_ADDR").is_none() {
+        return Ok(builder);
+    }
+    Ok(builder.with_bind_addr(variable::<SocketAddr>("ADMIN_ADDR", "")?))
+}
+
 /// Returns the address for the variable `PORT`, unless rpcnet's own variable sets one.
 pub(crate) fn address_of_platform() -> anyhow::Result<Option<SocketAddr>> {
     if env::var_os("PORT").is_none() || env::var_os("RPCNET_SERVER_BIND_ADDR").is_some() {
