@@ -12,10 +12,11 @@ RUN mkdir -p /skeleton/src/bin && cp -a Cargo.* /skeleton && if [ -d vendor ]; t
 FROM rust:1.95-slim-bookworm AS build
 WORKDIR /source
 COPY --from=skeleton /skeleton .
-# Docker caches this step. If the manifest needs further files, the next one builds the dependencies instead.
+# Docker caches this step, which also creates a missing Cargo.lock. If the manifest needs further files, the next one
+# builds the dependencies instead.
 RUN cargo build --release --bin server || true
 COPY . .
-RUN touch src/lib.rs src/bin/server.rs && cargo build --release --bin server
+RUN touch src/lib.rs src/bin/server.rs && cargo build --locked --release --bin server
 
 FROM debian:bookworm-slim
 WORKDIR /app
