@@ -1,13 +1,10 @@
 //! A minimal server and client.
 //!
 //! ```text
-//! cargo run --bin greeting             # server and client in one process
-//! cargo run --bin greeting -- serve    # only the server
-//! cargo run --bin greeting -- call     # only the client, in another terminal
+//! cargo run -p greeting             # server and client in one process
+//! cargo run -p greeting -- serve    # only the server
+//! cargo run -p greeting -- call     # only the client, in another terminal
 //! ```
-//!
-//! The client also counts its calls for one second. These commands make a debug build, which is much slower: add
-//! `--release` before `-p` for a meaningful number.
 
 mod client;
 mod server;

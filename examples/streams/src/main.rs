@@ -1,9 +1,9 @@
 //! Streaming calls in both directions, and their behavior when a stream is interrupted.
 //!
 //! ```text
-//! cargo run --release -p telemetry             # server and client in one process
-//! cargo run --release -p telemetry -- serve    # only the server
-//! cargo run --release -p telemetry -- call     # only the client, in another terminal
+//! cargo run --release -p streams             # server and client in one process
+//! cargo run --release -p streams -- serve    # only the server
+//! cargo run --release -p streams -- call     # only the client, in another terminal
 //! ```
 
 mod client;
