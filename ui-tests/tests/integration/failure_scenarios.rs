@@ -1,4 +1,4 @@
-//! Checks that the tests named in `docs/FAILURES.md` exist.
+//! Checks that the tests named in `testing/failure-scenarios.md` exist.
 
 use std::{fs, path::Path};
 
@@ -27,7 +27,7 @@ fn sources(root: &Path, path: &str) -> String {
 #[test]
 fn every_failure_scenario_names_an_existing_test() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let table = fs::read_to_string(root.join("docs/FAILURES.md")).expect("the document");
+    let table = fs::read_to_string(root.join("testing/failure-scenarios.md")).expect("the document");
     let names: Vec<_> =
         table.split('`').filter(|code| code.contains("::") && !code.contains(['(', ' ', '*'])).collect();
     // The table also names functions, such as `Client::connect`.
