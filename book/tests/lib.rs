@@ -92,7 +92,7 @@ chapters! {
     examples: "examples.md",
     troubleshooting: "troubleshooting.md",
     reference_clusters: "reference/clusters.md",
-    reference_from_rpcnet_0_1: "reference/from-rpcnet-0-1.md",
+    reference_first_release: "reference/first-release.md",
     reference_gateways: "reference/gateways.md",
     reference_models: "reference/models.md",
     reference_operation: "reference/operation.md",
