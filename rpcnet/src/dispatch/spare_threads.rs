@@ -118,7 +118,7 @@ impl SpareThreads {
         let running = Arc::<Running>::default();
         let delay = ShutdownDelay(Arc::clone(&running));
         let (alive, dropped) = oneshot::channel();
-        spawn_on(&runtime, async move {
+        spawn_on(runtime, async move {
             let _delay = delay;
             let _ = dropped.await;
         });
