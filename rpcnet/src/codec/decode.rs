@@ -20,7 +20,7 @@ pub(crate) use lists::ReceivedLists;
 use std::{any::type_name, borrow::Cow};
 
 use serde::{
-    de::{self, Deserialize, Expected, Visitor},
+    de::{self, Deserialize, Visitor},
     forward_to_deserialize_any,
 };
 
@@ -98,23 +98,6 @@ enum Start<'de> {
     Scalar(Scalar),
 }
 
-impl<'de> Start<'de> {
-    /// Visits a string, binary data or a scalar of up to 64 bits. Any other value is an error, so that the code for it
-    /// is not compiled for each struct and name.
-    fn visit_simple<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        match self {
-            Self::Text(Cow::Borrowed(text)) => visitor.visit_borrowed_str(text),
-            Self::Text(Cow::Owned(text)) => visitor.visit_string(text),
-            // This may be binary data, because early versions of MessagePack had no type for it and used strings.
-            Self::InvalidText(bytes) => visit_bytes(bytes, visitor).map_err(|_| DecodeError::NotUtf8),
-            Self::Binary(bytes) => visit_bytes(bytes, visitor),
-            Self::Scalar(scalar) => scalar.visit(visitor),
-            Self::Map(_) => Err(de::Error::invalid_type(de::Unexpected::Map, &visitor)),
-            Self::Sequence(_) => Err(de::Error::invalid_type(de::Unexpected::Seq, &visitor)),
-        }
-    }
-}
-
 #[inline]
 fn string(bytes: Cow<'_, [u8]>) -> Start<'_> {
     match bytes {
@@ -126,17 +109,6 @@ fn string(bytes: Cow<'_, [u8]>) -> Start<'_> {
             Ok(text) => Start::Text(text.into()),
             Err(bytes) => Start::InvalidText(bytes.into_bytes().into()),
         },
-    }
-}
-
-/// A visitor that accepts nothing, for serde's errors.
-struct Refusing<'a>(&'a dyn Expected);
-
-impl Visitor<'_> for Refusing<'_> {
-    type Value = std::convert::Infallible;
-
-    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.0.fmt(f)
     }
 }
 
@@ -228,19 +200,16 @@ impl<'de> Decoder<'de> {
         match self.start()? {
             Start::Map(marker) => self.map(marker, &[], visitor),
             Start::Sequence(length) => self.sequence(length, visitor),
+            Start::Text(Cow::Borrowed(text)) => visitor.visit_borrowed_str(text),
+            Start::Text(Cow::Owned(text)) => visitor.visit_string(text),
+            // This may be binary data, because early versions of MessagePack had no type for it and used strings.
+            Start::InvalidText(bytes) => visit_bytes(bytes, visitor).map_err(|_| DecodeError::NotUtf8),
             Start::Binary(bytes) if bytes_as_sequence => {
                 visitor.visit_seq(ByteSequence::new(&bytes, self.depth, self.memory))
             }
-            Start::Scalar(Scalar::U128(number)) => visitor.visit_u128(number),
-            Start::Scalar(Scalar::I128(number)) => visitor.visit_i128(number),
-            other => other.visit_simple(visitor),
+            Start::Binary(bytes) => visit_bytes(bytes, visitor),
+            Start::Scalar(scalar) => scalar.visit(visitor),
         }
-    }
-
-    /// Decodes the name of a field or a variant in an unusual form.
-    #[inline(never)]
-    fn identifier<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, DecodeError> {
-        self.start()?.visit_simple(visitor)
     }
 
     /// Reads a value up to its first element. This part of [`Decoder::value`] is not compiled for each visitor.
@@ -491,14 +460,6 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
     }
 
     #[inline]
-    fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        match self.cursor.text() {
-            Some(text) => visitor.visit_borrowed_str(text),
-            None => self.identifier(visitor),
-        }
-    }
-
-    #[inline]
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         match self.cursor.short_binary() {
             Some(bytes) => visitor.visit_borrowed_bytes(bytes),
@@ -540,7 +501,7 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
         visitor: V,
     ) -> Result<V::Value, DecodeError> {
         match self.begin_row(type_name::<V>(), fields) {
-            true => self.values(fields.len() as u32, size_of::<V::Value>(), visitor),
+            true => self.values(fields.len() as u32, visitor),
             false => self.named(fields, visitor),
         }
     }
@@ -571,6 +532,8 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
     }
 
     forward! {
+        #[inline]
+        deserialize_identifier() => deserialize_str();
         #[inline]
         deserialize_byte_buf() => deserialize_bytes();
         deserialize_seq() => value(true);

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use serde::de::{Expected, Visitor};
+use serde::de::Visitor;
 
-use super::{DecodeError, Decoder, Refusing};
+use super::{DecodeError, Decoder};
 use crate::codec::marker::{FIX_EXT_16, I128, U128};
 
 /// Defines [`Scalar`], with the method of a visitor for each variant.
@@ -13,18 +13,14 @@ macro_rules! scalars {
         /// A number, a boolean or nil.
         pub(super) enum Scalar {
             Nil,
-            U128(u128),
-            I128(i128),
             $($variant($type),)*
         }
 
         impl Scalar {
-            /// Visits the scalar, unless it has 128 bits.
             #[inline]
             pub(super) fn visit<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
                 match self {
                     Self::Nil => visitor.visit_unit(),
-                    Self::U128(_) | Self::I128(_) => Err(self.refuse(&visitor)),
                     $(Self::$variant(value) => visitor.$visit(value),)*
                 }
             }
@@ -56,23 +52,12 @@ scalars! {
     U16(u16) => visit_u16,
     U32(u32) => visit_u32,
     U64(u64) => visit_u64,
+    U128(u128) => visit_u128,
     I8(i8) => visit_i8,
     I16(i16) => visit_i16,
     I32(i32) => visit_i32,
     I64(i64) => visit_i64,
-}
-
-impl Scalar {
-    /// Returns serde's error for a scalar that is not as `expected`.
-    #[cold]
-    fn refuse(self, expected: &dyn Expected) -> DecodeError {
-        let Err(error) = match self {
-            Self::U128(number) => Refusing(expected).visit_u128(number),
-            Self::I128(number) => Refusing(expected).visit_i128(number),
-            narrow => narrow.visit(Refusing(expected)),
-        };
-        error
-    }
+    I128(i128) => visit_i128,
 }
 
 struct AnyScalar;

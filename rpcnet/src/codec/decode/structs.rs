@@ -2,9 +2,11 @@
 //!
 //! A user's crate compiles the generic functions here for each of its types, so they are few and small.
 
+use std::{convert::Infallible, fmt};
+
 use serde::de::{Expected, Visitor};
 
-use super::{DecodeError, Decoder, Refusing, Start, access::RowValues, binary::ByteSequence};
+use super::{DecodeError, Decoder, access::RowValues};
 use crate::codec::marker::{MAP_16, MAP_32, ROW};
 
 impl<'de> Decoder<'de> {
@@ -16,15 +18,10 @@ impl<'de> Decoder<'de> {
             && self.cursor.array::<2>().is_ok()
     }
 
-    /// Decodes a struct from `length` values, which take `bytes` of memory together.
+    /// Decodes a struct from the `length` values of a row.
     #[inline]
-    pub(super) fn values<V: Visitor<'de>>(
-        &mut self,
-        length: u32,
-        bytes: usize,
-        visitor: V,
-    ) -> Result<V::Value, DecodeError> {
-        self.memory.add(bytes)?;
+    pub(super) fn values<V: Visitor<'de>>(&mut self, length: u32, visitor: V) -> Result<V::Value, DecodeError> {
+        self.memory.add(size_of::<V::Value>())?;
         self.container(length, |decoder, left| visitor.visit_seq(RowValues { decoder, left }))
     }
 
@@ -37,21 +34,7 @@ impl<'de> Decoder<'de> {
     ) -> Result<V::Value, DecodeError> {
         match self.map_marker() {
             Some(marker) => self.map(marker, fields, visitor),
-            None => self.unusual_struct(fields.len(), visitor),
-        }
-    }
-
-    #[cold]
-    #[inline(never)]
-    fn unusual_struct<V: Visitor<'de>>(&mut self, fields: usize, visitor: V) -> Result<V::Value, DecodeError> {
-        match self.start()? {
-            Start::Sequence(length) => {
-                // A hand-written visitor may take more values than it has fields.
-                let structs = (length as usize).min(self.cursor.bytes_left()).div_ceil(fields.max(1));
-                self.values(length, structs.saturating_mul(size_of::<V::Value>()), visitor)
-            }
-            Start::Binary(bytes) => visitor.visit_seq(ByteSequence::new(&bytes, self.depth, self.memory)),
-            other => other.visit_simple(visitor),
+            None => self.value(visitor, true),
         }
     }
 
@@ -81,5 +64,16 @@ impl<'de> Decoder<'de> {
     fn refuse(&mut self, expected: &dyn Expected) -> DecodeError {
         let Err(error) = self.value(Refusing(expected), true);
         error
+    }
+}
+
+/// A visitor that accepts nothing, for serde's errors.
+struct Refusing<'a>(&'a dyn Expected);
+
+impl Visitor<'_> for Refusing<'_> {
+    type Value = Infallible;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
     }
 }

@@ -362,6 +362,83 @@ fn rmp_serde_reads_binary_data_in_a_tagged_enum_only_as_bytes() {
     assert!(rmp_serde::from_slice::<Tagged<Vec<u8>>>(&message).is_err());
 }
 
+/// The result of a hand-written visitor, which asks for a struct or for an identifier but accepts other values.
+#[derive(Debug, PartialEq)]
+enum Lenient<const IS_STRUCT: bool> {
+    Unsigned(u128),
+    Signed(i128),
+    Items(usize),
+    Entries(usize),
+}
+
+impl<'de, const IS_STRUCT: bool> Deserialize<'de> for Lenient<IS_STRUCT> {
+    fn deserialize<D: de::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct LenientVisitor<const IS_STRUCT: bool>;
+
+        impl<'de, const IS_STRUCT: bool> Visitor<'de> for LenientVisitor<IS_STRUCT> {
+            type Value = Lenient<IS_STRUCT>;
+
+            fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.write_str("a wide number or a container")
+            }
+
+            fn visit_u128<E>(self, number: u128) -> Result<Self::Value, E> {
+                Ok(Lenient::Unsigned(number))
+            }
+
+            fn visit_i128<E>(self, number: i128) -> Result<Self::Value, E> {
+                Ok(Lenient::Signed(number))
+            }
+
+            fn visit_seq<A: de::SeqAccess<'de>>(self, items: A) -> Result<Self::Value, A::Error> {
+                let items = Vec::<Option<[u64; 32]>>::deserialize(de::value::SeqAccessDeserializer::new(items))?;
+                Ok(Lenient::Items(items.len()))
+            }
+
+            fn visit_map<A: de::MapAccess<'de>>(self, entries: A) -> Result<Self::Value, A::Error> {
+                let entries = BTreeMap::<u8, u8>::deserialize(de::value::MapAccessDeserializer::new(entries))?;
+                Ok(Lenient::Entries(entries.len()))
+            }
+        }
+
+        match IS_STRUCT {
+            true => deserializer.deserialize_struct("Lenient", &["first", "second"], LenientVisitor),
+            false => deserializer.deserialize_identifier(LenientVisitor),
+        }
+    }
+}
+
+#[test]
+fn hand_written_visitors_of_structs_and_identifiers_get_any_value() {
+    fn check<const IS_STRUCT: bool>() {
+        fn converted<const IS_STRUCT: bool>(value: impl Serialize) -> Lenient<IS_STRUCT> {
+            let mut message = Vec::new();
+            crate::codec::encode(&value, &mut message).expect("a value that can be encoded");
+            decoded(&message).expect("the visitor accepts it")
+        }
+        assert_eq!(converted::<IS_STRUCT>(u128::MAX), Lenient::Unsigned(u128::MAX));
+        assert_eq!(converted::<IS_STRUCT>(i128::MIN), Lenient::Signed(i128::MIN));
+        assert_eq!(converted::<IS_STRUCT>([(); 3]), Lenient::Items(3));
+        assert_eq!(converted::<IS_STRUCT>(BTreeMap::from([(1, 2)])), Lenient::Entries(1));
+    }
+    check::<true>();
+    check::<false>();
+}
+
+#[test]
+fn memory_of_the_items_that_a_struct_visitor_takes_is_counted() {
+    const ITEMS: usize = 1000;
+    let message = rmp_serde::to_vec(&vec![(); ITEMS]).expect("a value that can be encoded");
+    let fits_in = |bytes_max: usize| {
+        let (resize, mut lists) = (|bytes| bytes <= bytes_max, ReceivedLists::default());
+        let memory = ValueMemory::new(&resize);
+        read(Cursor::new(&message, &[]), &mut lists, &memory, |decoder| decoder.typed::<Lenient<true>>()).is_ok()
+    };
+    let bytes = ITEMS * size_of::<Option<[u64; 32]>>();
+    assert!(fits_in(3 * bytes));
+    assert!(!fits_in(bytes / 2));
+}
+
 /// A number of any type, as other languages put them into one list.
 #[derive(Clone, Copy, Debug, Serialize)]
 #[serde(untagged)]
