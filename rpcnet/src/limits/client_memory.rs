@@ -25,6 +25,7 @@ impl ClientMemory for Share {
 
     fn reserve_window(self: Arc<Self>) -> Box<dyn WindowMemory> {
         Box::new(ResponseWindow {
+            exemption: Exemption::new(&self, Cover::Unread, 0),
             window: Window::new(&self, Claimant::default()),
             credit: Charge::new(&self, Resource::ResponseCredit, 0),
         })
@@ -122,6 +123,7 @@ impl WindowMemory for Window {
 /// Accounts for the credit of a stream of responses, whose data stays in the carrier until it is read.
 #[derive(Debug)]
 struct ResponseWindow {
+    exemption: Exemption,
     window: Window,
     credit: Charge,
 }
@@ -129,6 +131,7 @@ struct ResponseWindow {
 impl WindowMemory for ResponseWindow {
     fn resize(&mut self, promised: usize, wanted: usize, reader: Reader) -> usize {
         let window = self.window.resize(promised, wanted, reader);
+        self.exemption.resize(window.max(promised));
         self.credit.set(FIRST_CREDIT_BYTES + window.max(promised));
         window
     }

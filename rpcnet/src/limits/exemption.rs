@@ -1,4 +1,4 @@
-//! Leaves requests to another limit than the server's memory, for clients that cannot wait.
+//! Leaves held bytes to another limit than the server's memory.
 
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ impl Exemption {
         }
     }
 
-    fn resize(&mut self, bytes: usize) {
+    pub(super) fn resize(&mut self, bytes: usize) {
         if bytes != self.bytes {
             let share = &self.share;
             share.accounts.memory.with(|ledger| ledger.cover(share.in_ledger, self.cover, self.bytes, bytes));

@@ -227,13 +227,13 @@ impl Standing<'_> {
     }
 
     /// Leaves out the connection's unread data. A burst fills its window before any of it can be read or refused, and
-    /// that window can exceed a small budget.
+    /// that window can exceed a small budget. Credit for such data is left out too, because it may never be used.
     fn towards_excess(&self) -> LimitUsage {
         let unread = if self.limits.when_full == WhenFull::Wait { self.connection.held_for(Use::Unread) } else { 0 };
-        self.charged().without(LimitUsage::default().with(unread))
+        self.charged().without(LimitUsage::default().with(unread)).without(self.covered_by(Cover::Unread))
     }
 
-    /// Returns the bytes that no other limit covers.
+    /// Returns the bytes that no queue covers.
     pub(crate) fn charged(&self) -> LimitUsage {
         self.usage(Totals::charged)
     }
@@ -276,9 +276,13 @@ impl Standing<'_> {
 
     /// Returns whether a director's queue may cover `more` bytes of requests that are still arriving.
     pub(crate) fn allows_forwarded(&self, more: usize) -> bool {
-        let forwarded = self.usage(|totals| totals.covered[Cover::Forwarding as usize]).with(more);
+        let forwarded = self.covered_by(Cover::Forwarding).with(more);
         forwarded.server / FORWARDED_BUDGETS <= self.limits.budget
             && forwarded.connection / FORWARDED_BUDGETS <= self.limits.connection_max
+    }
+
+    fn covered_by(&self, cover: Cover) -> LimitUsage {
+        self.usage(|totals| totals.covered[cover as usize])
     }
 
     fn usage(&self, of: impl Fn(&Totals) -> usize) -> LimitUsage {

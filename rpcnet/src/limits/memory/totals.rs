@@ -40,13 +40,16 @@ impl Size {
     }
 }
 
-/// The other limit that covers a request instead of the budget.
+/// The other limit that covers held bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cover {
     /// The queue of a handler's client, or the memory of a gateway.
     Queue,
     /// The queue of a director, which the request will reach when it has arrived.
     Forwarding,
+    /// The limit of unread data, which counts the responses of a client when they arrive. Their credit takes from the
+    /// budget, but is no excess.
+    Unread,
 }
 
 /// The bytes that a server, an address or a connection holds.
@@ -56,8 +59,8 @@ pub(super) struct Totals {
     held: usize,
     /// The part of `held` that comes from the reserve.
     pub(super) borrowed: usize,
-    /// The parts of `held` that each [`Cover`] limits instead.
-    pub(super) covered: [usize; 2],
+    /// The parts of `held` that each [`Cover`] limits.
+    pub(super) covered: [usize; Cover::Unread as usize + 1],
 }
 
 impl Totals {
@@ -79,9 +82,9 @@ impl Totals {
         self.by_use[usage as usize].iter().sum()
     }
 
-    /// Returns the bytes that no other limit covers. A request can have both covers.
+    /// Returns the bytes that no queue covers. A request can have both of these covers.
     pub(super) fn charged(&self) -> usize {
-        let [queue, forwarding] = self.covered;
+        let [queue, forwarding, _] = self.covered;
         self.held.saturating_sub(queue.max(forwarding))
     }
 

@@ -157,6 +157,15 @@ impl Plan {
         Self::of_burst(Route::Director, 1, burst).with_link(20_000_000)
     }
 
+    /// Returns a plan in which clients respond at once with most of two budgets, while idle streams hold credit.
+    pub fn responses_of_clients(kind: Kind, idle_kind: Kind) -> Self {
+        let item_bytes = 90_000;
+        let calls = Scale::Small.budget() * 7 / 4 / item_bytes;
+        let burst = Burst { start: Duration::from_millis(300), calls, ..Burst::single(kind, item_bytes) };
+        let idle = Burst { calls: IDLE_STREAMS, items: 13, idle: IDLE_TIME, ..Burst::single(idle_kind, 4096) };
+        Self { addresses: 1, bursts: vec![burst, idle], ..Self::of_burst(Route::Reverse, 25, burst) }
+    }
+
     /// Returns a plan in which one client sends a large item to each of many echoes, and reads the last one first.
     pub fn echoes_in_reverse_order() -> Self {
         let scale = Scale::Small;

@@ -107,6 +107,14 @@ fn results_of_a_worker_wait_for_the_memory_of_its_director() {
 }
 
 #[test]
+fn unused_credit_discards_no_response_of_a_client() {
+    use heavy::Kind::{Download, Exchange, Get, Upload};
+    for (kind, idle_kind) in [(Exchange, Upload), (Get, Upload), (Get, Download)] {
+        assert_eq!(heavy::run(&heavy::Plan::responses_of_clients(kind, idle_kind)).violations, [""; 0]);
+    }
+}
+
+#[test]
 fn requests_of_handlers_whose_responses_are_not_read_block_no_other_call() {
     check([0], |_| heavy::run(&heavy::Plan::echoes_in_reverse_order()));
 }
