@@ -167,16 +167,15 @@ impl FrameReceiver {
         Ok(Some(read_bytes(FrameKind::Size, &payload)?))
     }
 
-    /// Records that the only message of the stream has `bytes`.
-    pub(crate) fn expect_only_message(&mut self, bytes: u32) {
-        self.stream.expect_end_within(bytes as usize + HEADER_BYTES * (bytes as usize).div_ceil(FRAGMENT_BYTES));
+    /// Tells the carrier that the next message has `bytes`, and that usually no other follows it.
+    pub(crate) fn expect_message(&mut self, bytes: u32) {
+        self.stream.expect_end_within(with_headers(bytes as usize));
     }
 
     /// Grants the credit for an announced message of `bytes`, whose memory is reserved.
     pub(crate) fn grant_message(&mut self, bytes: usize) {
-        let headers = HEADER_BYTES * bytes.div_ceil(FRAGMENT_BYTES);
         if let Some(ahead) = &mut self.read_ahead {
-            ahead.credit.cover((bytes + headers).saturating_sub(self.reader.buffered_bytes()));
+            ahead.credit.cover(with_headers(bytes).saturating_sub(self.reader.buffered_bytes()));
         }
     }
 
@@ -327,6 +326,11 @@ pub(crate) fn join(whole: &mut BodyBuilder, piece: Piece, bytes_max: usize) -> R
     let ends_message = piece.ends_message();
     whole.push(piece.payload);
     Ok(ends_message.then(|| whole.finish()))
+}
+
+/// Returns the bytes of the frames that carry a message of `bytes`.
+fn with_headers(bytes: usize) -> usize {
+    bytes + HEADER_BYTES * bytes.div_ceil(FRAGMENT_BYTES)
 }
 
 pub(crate) fn truncated() -> RpcError {

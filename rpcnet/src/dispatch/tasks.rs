@@ -16,7 +16,7 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-use super::{Gate, MethodRoute, ReplyFuture};
+use super::{CallerLimits, Gate, MethodRoute, ReplyFuture};
 use crate::{
     Context,
     limits::MemoryReservation,
@@ -40,27 +40,27 @@ impl Gate {
             return;
         };
         match limits.starts.try_acquire() {
-            Some(permit) => drop(self.application.spawn(start(Some(permit), self.shares_runtime(), run(call)))),
+            Some(permit) => drop(self.application.spawn(start(Some(permit), self.shares_runtime(limits), run(call)))),
             None => {
                 let (context, route) = (call.context().clone(), Arc::clone(call.route()));
                 let applicant = Applicant { duration: Arc::clone(&route.duration_as_task), ..call.applicant(0) };
-                self.spawn_in_turn((context, route, applicant), run(call).boxed());
+                self.spawn_in_turn(limits, (context, route, applicant), run(call).boxed());
             }
         }
     }
 
-    fn shares_runtime(&self) -> bool {
-        self.limits.as_ref().is_none_or(|limits| limits.io.id() == self.application.id())
+    fn shares_runtime(&self, limits: &CallerLimits) -> bool {
+        limits.io.id() == self.application.id()
     }
 
     /// Spawns `call` when its peer may have another unstarted task.
     fn spawn_in_turn(
         &self,
+        limits: &CallerLimits,
         (context, route, applicant): (Context, Arc<MethodRoute>, Applicant),
         call: BoxFuture<'static, ()>,
     ) {
-        let Some(limits) = &self.limits else { return drop(self.application.spawn(call)) };
-        let (application, shares_runtime) = (self.application.clone(), self.shares_runtime());
+        let (application, shares_runtime) = (self.application.clone(), self.shares_runtime(limits));
         let (turn, deadline) = (limits.starts.acquire(route.id, applicant), context.deadline_instant());
         spawn_on(&limits.io, async move {
             let permit = tokio::select! {

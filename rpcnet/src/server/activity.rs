@@ -12,8 +12,7 @@ use super::{ServerMonitor, ServerShared};
 use crate::{
     dispatch::{ErrorCount, MethodRoute},
     limits::{Accounts, CHECK_INTERVAL, CallState, Wait},
-    sys::runtime,
-    sys::runtime::spawn_on,
+    sys::runtime::{self, spawn_on},
     timing::log_limit::LogLimit,
 };
 

@@ -20,8 +20,7 @@ use crate::{
         quic::{HandshakeAdmission, Listener, Socket},
     },
     proto::CloseCode,
-    sys::Latch,
-    sys::runtime::spawn_on,
+    sys::{Latch, runtime::spawn_on},
     target::Link,
 };
 

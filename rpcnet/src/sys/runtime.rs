@@ -75,8 +75,7 @@ pub fn timeout_at<F: Future>(deadline: Instant, future: F) -> Timeout<F> {
     time::timeout_at(deadline, future)
 }
 
-/// Starts a task in a box, because tokio's code for tasks is compiled for each type of future. Without the boxes, that
-/// code is a tenth of this crate.
+/// Starts a task in a box, because tokio's code for tasks is compiled for each type of future.
 pub(crate) fn spawn<F: Future<Output: Send> + Send + 'static>(task: F) -> JoinHandle<F::Output> {
     let _runtime = ensure_runtime();
     tokio::spawn(task.boxed())

@@ -10,12 +10,9 @@ use parking_lot::Mutex;
 use tracing::Level;
 
 use super::variants::Variants;
-use crate::{
-    sys::runtime::spawn_on,
-    sys::{
-        random::is_seeded,
-        runtime::{Instant, Runtime, sleep_until},
-    },
+use crate::sys::{
+    random::is_seeded,
+    runtime::{Instant, Runtime, sleep_until, spawn_on},
 };
 
 /// Allows one log line per interval for each kind of event, and counts the suppressed ones.

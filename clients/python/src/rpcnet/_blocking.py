@@ -20,7 +20,7 @@ from ._reconnect import Reconnector
 from ._streaming import ResponseStream
 
 T = TypeVar("T")
-# The number of further items that a read decodes if they have arrived. A change of threads costs as much as 30 of them.
+# The number of further items that a read decodes if they have arrived, which saves changes of threads.
 _ITEMS_AHEAD = 64
 
 

@@ -36,8 +36,7 @@ use crate::{
     certificates::check_server_name,
     config::ClientSettings,
     proto::ALPN,
-    sys::runtime::spawn_on,
-    sys::{RECHECK_INTERVAL, closed_port::wait_closed, error_queue, port},
+    sys::{RECHECK_INTERVAL, closed_port::wait_closed, error_queue, port, runtime::spawn_on},
 };
 
 /// Connects to a server. Fails at once if the system reports that nothing listens there, or that there is no route.

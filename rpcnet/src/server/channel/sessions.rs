@@ -5,7 +5,10 @@ use std::sync::{Arc, Once, Weak};
 use parking_lot::Mutex;
 
 use crate::{
-    RemoteCaller, dispatch::LocalSession, server::ServerShared, sys::random::RepeatableMap, sys::runtime::spawn_on,
+    RemoteCaller,
+    dispatch::LocalSession,
+    server::ServerShared,
+    sys::{random::RepeatableMap, runtime::spawn_on},
 };
 
 /// The sessions of a server's channels. Concurrent calls of one caller share a session, even if a gateway asks for

@@ -13,8 +13,7 @@ use crate::{
     call::{ByteBudget, ClientMemory},
     carrier::{Connected, SendStream},
     proto::CloseCode,
-    sys::runtime::{Runtime, unconstrained},
-    sys::runtime::{sleep, spawn},
+    sys::runtime::{Runtime, sleep, spawn, unconstrained},
     target::Link,
 };
 

@@ -119,7 +119,7 @@ impl<'a> FirstMessage<'a> {
             _ => {}
         }
         if let Flow::Waiting(size) | Flow::Size(size) = self.flow {
-            frames.expect_only_message(size);
+            frames.expect_message(size);
         }
         memory.await_data();
         let arriving = ArrivingMessage::request(memory, unannounced, self.is_forwarded.then_some(forwarded));
