@@ -36,12 +36,18 @@ pub(super) struct Variable {
     matcher: Arc<Matcher>,
 }
 
+/// Returns a matcher that sends all hosts to the proxy at `url`, apart from the `exceptions`.
+#[allow(deprecated, reason = "its successor `build_lossy` is missing before hyper-util 0.1.23")]
+fn matcher_of(url: &str, exceptions: &str) -> Matcher {
+    Matcher::builder().all(url).no(exceptions).build()
+}
+
 impl Proxy {
     /// Parses a URL. The error omits it, because it may contain a password.
     pub(super) fn parse(url: &str, source: &'static str) -> Result<Self, &'static str> {
         const INVALID: &str = "the URL is invalid: write `http://host:port` or `http://user:password@host:port`, and \
                                percent-encode special characters in the password";
-        let matcher = Matcher::builder().all(url.trim()).build();
+        let matcher = matcher_of(url.trim(), "");
         let parsed = matcher.intercept(&Uri::from_static("http://any/")).ok_or(INVALID)?;
         let authority = parsed.uri().authority().ok_or(INVALID)?;
         if parsed.uri().scheme_str() != Some("http") {
@@ -88,7 +94,7 @@ impl Proxies {
         if excepts_all || lookup("REQUEST_METHOD").is_some() {
             return Self::None;
         }
-        let matcher = Arc::new(Matcher::builder().all("http://any").no(exceptions).build());
+        let matcher = Arc::new(matcher_of("http://any", &exceptions));
         let variable = |upper, lower| {
             let (name, url) = first_of(&[upper, lower, "ALL_PROXY", "all_proxy"])?;
             Some(Box::new(Variable { name, proxy: Proxy::parse(&url, name), matcher: Arc::clone(&matcher) }))
