@@ -453,6 +453,10 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
 
     #[inline]
     fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
+        // Other visitors may accept only borrowed text. If serde renames this one, it is only slower.
+        if !type_name::<V>().ends_with("::de::impls::StringVisitor") {
+            return self.deserialize_str(visitor);
+        }
         match self.cursor.owned_text() {
             Some(text) => visitor.visit_string(text),
             None => self.value(visitor, false),

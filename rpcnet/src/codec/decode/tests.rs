@@ -426,6 +426,29 @@ fn hand_written_visitors_of_structs_and_identifiers_get_any_value() {
 }
 
 #[test]
+fn visitor_that_asks_for_a_string_can_borrow_it() {
+    struct Borrowing;
+
+    impl<'de> Visitor<'de> for Borrowing {
+        type Value = &'de str;
+
+        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            f.write_str("borrowed text")
+        }
+
+        fn visit_borrowed_str<E>(self, text: &'de str) -> Result<&'de str, E> {
+            Ok(text)
+        }
+    }
+
+    let (mut lists, memory) = (ReceivedLists::default(), ValueMemory::unlimited());
+    let text = read(Cursor::new(b"\xa3abc", &[]), &mut lists, &memory, |decoder| {
+        de::Deserializer::deserialize_string(decoder, Borrowing).map(str::to_owned)
+    });
+    assert_eq!(text.expect("the message is in one buffer"), "abc");
+}
+
+#[test]
 fn memory_of_the_items_that_a_struct_visitor_takes_is_counted() {
     const ITEMS: usize = 1000;
     let message = rmp_serde::to_vec(&vec![(); ITEMS]).expect("a value that can be encoded");
