@@ -227,10 +227,14 @@ impl Standing<'_> {
     }
 
     /// Leaves out the connection's unread data. A burst fills its window before any of it can be read or refused, and
-    /// that window can exceed a small budget. Credit for such data is left out too, because it may never be used.
+    /// that window can exceed a small budget.
+    ///
+    /// The responses of clients count when they have arrived, and their unused credit does not.
     fn towards_excess(&self) -> LimitUsage {
-        let unread = if self.limits.when_full == WhenFull::Wait { self.connection.held_for(Use::Unread) } else { 0 };
-        self.charged().without(LimitUsage::default().with(unread)).without(self.covered_by(Cover::Unread))
+        let credit = self.covered_by(Cover::Unread);
+        let without_credit = self.connection.held_for(Use::Unread).saturating_sub(credit.connection);
+        let unread = if self.limits.when_full == WhenFull::Wait { without_credit } else { 0 };
+        self.charged().without(credit).without(LimitUsage::default().with(unread))
     }
 
     /// Returns the bytes that no queue covers.

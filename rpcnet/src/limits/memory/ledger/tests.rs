@@ -57,6 +57,21 @@ fn smaller_messages_do_not_wait_for_any_number_of_larger_ones() {
 }
 
 #[test]
+fn credit_for_responses_is_an_excess_only_when_it_is_used() {
+    for (arrived, is_excessive) in [(0, false), (MESSAGE, true)] {
+        let (mut ledger, connections) = ledger(2, 1);
+        for (usage, bytes) in [(Use::Item, 2 * BUDGET), (Use::Ahead, MESSAGE), (Use::Unread, arrived)] {
+            let id = ledger.add(connections[0], Until::Processed);
+            ledger.set(id, claim(usage, bytes, 0).line, bytes);
+        }
+        ledger.cover(connections[0], Cover::Unread, 0, MESSAGE);
+        for connection in connections {
+            assert_eq!(ledger.standing(connection).is_excessive(), is_excessive, "{arrived} bytes have arrived");
+        }
+    }
+}
+
+#[test]
 fn guess_from_other_clients_does_not_delay_a_client_with_small_responses() {
     let (mut ledger, light) = full_ledger(Use::Response, 100);
     let answers = [MESSAGE, 1000].map(|likely_bytes| {
