@@ -509,8 +509,10 @@ impl MethodRoute {
     /// Describes the wait of a call that has expired before its handler started.
     pub(super) fn report_queued(&self, queued: Duration, waits_for_slot: bool) -> String {
         let report = call::report_queued(queued);
+        if !waits_for_slot {
+            return report;
+        }
         match self.pool.get().and_then(|pool| pool.occupants()) {
-            _ if !waits_for_slot => report,
             Some(occupants) => format!("{report}, waiting for a slot; the slots are held by {occupants}"),
             None => format!("{report}, waiting for a slot"),
         }

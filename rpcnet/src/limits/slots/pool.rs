@@ -72,8 +72,7 @@ impl Pool {
 
     /// Names the methods whose work holds the slots. Returns `None` if there is no such work.
     pub(crate) fn occupants(&self) -> Option<String> {
-        let occupants = self.work.occupants.lock();
-        (!occupants.is_empty()).then(|| occupants.to_string())
+        self.work.occupants()
     }
 
     pub(crate) fn find_stuck_work(&self) {

@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::atomic::{AtomicU64, Ordering},
     time::Duration,
 };
 
@@ -19,11 +18,16 @@ static LOG: LogLimit = LogLimit::new();
 
 /// The work in the slots of a pool. Another task checks it, because a blocked handler cannot report itself.
 pub(super) struct RunningWork {
-    all: Mutex<BTreeMap<WorkId, Work>>,
-    pub(super) occupants: Mutex<Occupants>,
-    next_number: AtomicU64,
+    state: Mutex<State>,
     /// How long work may outlive its deadline, or its cancellation if it has none, before it is stuck.
     stuck_after: Duration,
+}
+
+#[derive(Default)]
+struct State {
+    all: BTreeMap<WorkId, Work>,
+    occupants: Occupants,
+    next_number: u64,
 }
 
 /// The address of the work's turn in its slot.
@@ -52,20 +56,23 @@ enum Lateness {
 
 impl RunningWork {
     pub(super) fn new(stuck_after: Duration) -> Self {
-        Self { all: Mutex::default(), occupants: Mutex::default(), next_number: AtomicU64::new(0), stuck_after }
+        Self { state: Mutex::default(), stuck_after }
     }
 
     pub(super) fn insert(&self, id: WorkId, context: Context, slot: WeakSlot, stream: Option<SlotLookup>) {
-        let number = self.next_number.fetch_add(1, Ordering::Relaxed);
-        self.occupants.lock().add(context.method());
-        let work = Work { number, context, slot, stream, stage: Lateness::InTime, batches: BTreeSet::new() };
-        self.all.lock().insert(id, work);
+        let mut state = self.state.lock();
+        let number = state.next_number;
+        state.next_number += 1;
+        state.occupants.add(context.method());
+        state.all.insert(id, Work { number, context, slot, stream, stage: Lateness::InTime, batches: BTreeSet::new() });
     }
 
     /// Removes work that has ended. Returns whether it was stuck.
     pub(super) fn remove(&self, id: WorkId) -> bool {
-        let Some(work) = self.all.lock().remove(&id) else { return false };
-        self.occupants.lock().remove(work.context.method());
+        let mut state = self.state.lock();
+        let Some(work) = state.all.remove(&id) else { return false };
+        state.occupants.remove(work.context.method());
+        drop(state);
         let was_stuck = work.stage == Lateness::Stuck;
         if was_stuck && let Some(suppressed) = LOG.next_line_at(tracing::Level::INFO, "stuck handler has ended") {
             tracing::info!(target: LOG_TARGET, method = work.context.method(), suppressed, "stuck handler has ended");
@@ -73,14 +80,20 @@ impl RunningWork {
         was_stuck
     }
 
+    /// Names the methods of the work. Returns `None` if there is no work.
+    pub(super) fn occupants(&self) -> Option<String> {
+        let occupants = &self.state.lock().occupants;
+        (!occupants.is_empty()).then(|| occupants.to_string())
+    }
+
     pub(super) fn enter_batch(&self, id: WorkId, batch: BatchId) {
-        if let Some(work) = self.all.lock().get_mut(&id) {
+        if let Some(work) = self.state.lock().all.get_mut(&id) {
             work.batches.insert(batch);
         }
     }
 
     pub(super) fn leave_batch(&self, id: WorkId, batch: BatchId) {
-        if let Some(work) = self.all.lock().get_mut(&id) {
+        if let Some(work) = self.state.lock().all.get_mut(&id) {
             work.batches.remove(&batch);
         }
     }
@@ -88,21 +101,21 @@ impl RunningWork {
     /// Returns the number of stuck slots among `size`. A batch is stuck if the work of all its calls is. It then counts
     /// for all slots, since further calls wait for it.
     pub(super) fn stuck(&self, size: u32) -> u32 {
-        let all = self.all.lock();
-        let (stuck, others): (Vec<_>, Vec<_>) = all.values().partition(|work| work.stage == Lateness::Stuck);
+        let state = self.state.lock();
+        let (stuck, others): (Vec<_>, Vec<_>) = state.all.values().partition(|work| work.stage == Lateness::Stuck);
         let is_stuck = |batch| !others.iter().any(|work| work.batches.contains(batch));
         if stuck.iter().flat_map(|work| &work.batches).any(is_stuck) { size } else { stuck.len() as u32 }
     }
 
     pub(super) fn is_stuck(&self, stream: &SlotLookup) -> bool {
-        self.all.lock().values().any(|work| work.stage == Lateness::Stuck && work.stream == Some(*stream))
+        self.state.lock().all.values().any(|work| work.stage == Lateness::Stuck && work.stream == Some(*stream))
     }
 
     /// Logs the work that has become stuck. Returns the slots of the calls that have ended since the last check.
     pub(super) fn check(&self, now: Instant) -> Vec<WeakSlot> {
         let mut overdue = BTreeMap::new();
         let mut stuck = Vec::new();
-        for work in self.all.lock().values_mut().filter(|work| work.stage != Lateness::Stuck) {
+        for work in self.state.lock().all.values_mut().filter(|work| work.stage != Lateness::Stuck) {
             let stage = work.stage_at(now, self.stuck_after);
             if work.stage == Lateness::InTime && stage != Lateness::InTime {
                 overdue.insert(work.number, work.slot.clone());

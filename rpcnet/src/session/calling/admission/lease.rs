@@ -25,7 +25,7 @@ const UNKNOWN_DURATION: Duration = Duration::from_millis(250);
 pub(super) struct BorrowedPool {
     demand_due: Arc<Notify>,
     state: Mutex<PoolLoan>,
-    /// The calls of this connection that have a lease.
+    /// The calls of this connection that have a lease. A line reads them while it holds its own lock.
     pub(super) occupants: Mutex<Occupants>,
     #[cfg(feature = "metrics")]
     _counted: Counted,

@@ -84,8 +84,8 @@ impl Waiter {
                  add workers, or increase that limit"
             ),
             Some(own) if own.is_empty() => {
-                "the call was waiting for a slot; the slots are held by other clients, whose \
-                                            calls `rpcnet status` shows; add slots or workers"
+                "the call was waiting for a slot; the slots are held by other clients or by stuck calls, which `rpcnet \
+                 status` shows; add slots or workers"
                     .to_owned()
             }
             Some(own) => {
