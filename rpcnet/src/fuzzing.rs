@@ -3,26 +3,49 @@
 //! The crate in `testing/fuzz/` calls them with the fuzzer's input, and the tests below with input from proptest. They
 //! are not part of the public API: the feature `fuzzing` only exists for `testing/fuzz/`.
 
+use std::fmt::Debug;
+
 use bytes::{Bytes, BytesMut};
+use rustls::pki_types::CertificateDer;
 
 use crate::{
     ErrorKind, Metadata,
     carrier::join_fragments,
+    config::{names_and_issuer, peer_identity, spiffe_id},
     wire::{
-        self, BodyBuilder, FRAME_BYTES_MAX, Frame, FrameKind, FrameReader, GoAway, Hello, ProtocolError, RequestHead,
-        ResponseHead, read_cancel, read_lane, read_load, read_started,
+        self, AnnouncedPool, BodyBuilder, FRAME_BYTES_MAX, Frame, FrameKind, FrameReader, GoAway, Grant, HEADER_BYTES,
+        Hello, LoginResult, Outlooks, ProtocolError, RequestHead, ResponseHead, SchemaVersion, SlotLookup, Status,
+        Transfer, Unused, read_bytes, read_cancel, read_lane, read_load, read_schemas, read_started,
     },
 };
 #[cfg(feature = "json")]
-use crate::{
-    call::Reply,
-    wire::{Encoding, Status},
-};
+use crate::{call::Reply, wire::Encoding};
 
 /// Passes bytes to a QMux connection.
 #[cfg(feature = "tcp")]
 pub fn records(data: &[u8]) {
     crate::carrier::fuzz_records(data);
+}
+
+/// Inspects a QUIC packet.
+pub fn quic(data: &[u8]) {
+    crate::carrier::fuzz_packets(data);
+}
+
+/// Reads the names in a peer's certificate. Its description for the log must be one line.
+pub fn certificate(data: &[u8]) {
+    let certificate = CertificateDer::from(data);
+    assert!(!names_and_issuer(&certificate).contains(char::is_control));
+    let _ = (peer_identity(&certificate), spiffe_id(&certificate));
+}
+
+/// Reads `text` as a proxy's URL, as the list of `NO_PROXY`, and as an origin. A normalized origin must stay valid.
+#[cfg(websocket)]
+pub fn web_settings(text: &str) {
+    crate::config::fuzz_proxy_variables(text);
+    if let Ok(origin) = crate::config::parse_origin(text) {
+        assert_eq!(crate::config::parse_origin(&origin), Ok(origin));
+    }
 }
 
 /// Splits a stream into frames. The result must not depend on how the bytes are divided into chunks.
@@ -53,6 +76,11 @@ pub fn heads(data: &[u8]) {
     if let Ok((_, message)) = ResponseHead::read(payload.clone()) {
         assert!(payload.ends_with(&message) && message.len() + ResponseHead::BYTES <= payload.len());
     }
+    let mut message = payload.clone();
+    if let Some(call_id) = ResponseHead::read_plain(&mut message) {
+        let (head, expected) = ResponseHead::read(payload.clone()).expect("a plain head is a head");
+        assert_eq!((head.call_id, head.status, expected), (call_id, Status::Ok, message));
+    }
     // The result does not matter, but the function must not panic.
     let _ = read_started(payload);
 }
@@ -70,7 +98,7 @@ fn metadata(field: &Bytes) {
     assert_eq!(propagated.len(), metadata.iter().filter(|(name, _)| metadata.is_propagated(name)).count());
 }
 
-/// Reads the frames that contain no message, such as hello and cancel frames.
+/// Reads the frames that contain no message, such as hello, credit, slot and login frames.
 pub fn control(data: &[u8]) {
     if let Ok(hello) = Hello::read(data) {
         let mut again = BytesMut::new();
@@ -83,7 +111,31 @@ pub fn control(data: &[u8]) {
     if let Ok(go_away) = GoAway::read(data) {
         assert_eq!(Some(go_away.time_left_ms.to_le_bytes().as_slice()), data.get(..4));
     }
-    let _ = (read_cancel(data), read_lane(data), read_load(data));
+    assert!(read_schemas(data).len() * size_of::<SchemaVersion>() <= data.len());
+    round_trip(data, Grant::read, Grant::put);
+    round_trip(data, Unused::read, Unused::put);
+    round_trip(data, LoginResult::read, LoginResult::put);
+    round_trip(data, Outlooks::read, Outlooks::put);
+    round_trip(data, AnnouncedPool::read_all, |pools, out| AnnouncedPool::put_all(pools.clone(), out));
+    round_trip(data, |data| Transfer::read(FrameKind::Offer, data), |offer, out| offer.put(FrameKind::Offer, out));
+    if let Ok(lookup) = SlotLookup::read(data) {
+        let mut again = BytesMut::new();
+        lookup.put(&mut again);
+        assert!(data.starts_with(&again[HEADER_BYTES..]));
+    }
+    let _ = (read_cancel(data), read_lane(data), read_load(data), read_bytes(FrameKind::Size, data));
+}
+
+/// Checks that the frame of a decoded payload gives the same value again.
+fn round_trip<T: PartialEq + Debug>(
+    payload: &[u8],
+    read: fn(&[u8]) -> Result<T, ProtocolError>,
+    put: fn(&T, &mut BytesMut),
+) {
+    let Ok(value) = read(payload) else { return };
+    let mut frame = BytesMut::new();
+    put(&value, &mut frame);
+    assert_eq!(read(&frame[HEADER_BYTES..]), Ok(value));
 }
 
 /// The payload size of a hello frame without its optional fields.
@@ -176,6 +228,17 @@ enum Anything {
     Map(std::collections::BTreeMap<u16, f64>),
     Value(serde_json::Value),
     Nested(Vec<Self>),
+    Buffered(Buffered),
+}
+
+/// A type whose content serde buffers, so that the decoder has to find out which keys are numbers or booleans.
+#[cfg(feature = "json")]
+#[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+#[serde(tag = "type")]
+enum Buffered {
+    Numbers { by_key: std::collections::BTreeMap<i32, Vec<Self>> },
+    Flags { by_key: std::collections::BTreeMap<bool, String> },
+    Texts { by_key: std::collections::BTreeMap<String, Self> },
 }
 
 /// The maximum size of a decoded value in bytes.
@@ -239,6 +302,12 @@ mod tests {
         })
     }
 
+    #[cfg(feature = "tcp")]
+    #[test]
+    fn unknown_frame_in_a_divided_record_is_no_finding() {
+        records(&[0x01, 0x0a, 0x02, 0x30, 0x00, 0x00]);
+    }
+
     proptest! {
         #[test]
         fn decoders_handle_arbitrary_bytes(data in prop::collection::vec(any::<u8>(), 0..300)) {
@@ -246,6 +315,8 @@ mod tests {
             heads(&data);
             control(&data);
             messages(&data);
+            quic(&data);
+            certificate(&data);
         }
 
         #[test]

@@ -92,6 +92,8 @@ pub(crate) use qmux::Rescuer;
 pub(crate) use qmux::fuzzing::records as fuzz_records;
 #[cfg(qmux)]
 pub(crate) use qmux::{RemoteEnd, Role as QmuxRole, start as start_qmux};
+#[cfg(all(any(test, feature = "fuzzing"), not(browser)))]
+pub(crate) use quic::fuzz_packets;
 #[cfg(tcp)]
 pub(crate) use quic::is_other_program;
 #[cfg(all(test, feature = "tcp"))]

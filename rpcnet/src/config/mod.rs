@@ -83,6 +83,8 @@ pub(crate) use listeners::{GivenListener, Listeners};
 pub(crate) use origin::{literal as origin_literal, parse as parse_origin};
 #[cfg(websocket)]
 pub(crate) use proxy::Proxy;
+#[cfg(all(websocket, any(test, feature = "fuzzing")))]
+pub(crate) use proxy::fuzz_variables as fuzz_proxy_variables;
 #[cfg(not(browser))]
 pub(crate) use server::{InlineHandlers, ServerSettings};
 #[cfg(tcp)]

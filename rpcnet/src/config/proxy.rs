@@ -126,6 +126,21 @@ impl Proxies {
     }
 }
 
+/// Reads `text` as the URL of a proxy, and as the exceptions of a valid one.
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) fn fuzz_variables(text: &str) {
+    for url in [text, "http://proxy.example:3128"] {
+        let proxies = Proxies::from_variables(|name| match name {
+            "ALL_PROXY" => Some(url.to_owned()),
+            "NO_PROXY" => Some(text.to_owned()),
+            _ => None,
+        });
+        for server in ["api.example:443", "10.0.0.1", "[2001:db8::1]:80"] {
+            proxies.for_server(&Authority::from_static(server), true);
+        }
+    }
+}
+
 impl Variable {
     fn for_server(&self, host: &str, port: u16) -> Option<&Proxy> {
         static LOG: LogLimit = LogLimit::new();

@@ -20,7 +20,14 @@ const PARAMETERS: Parameters =
 pub(crate) fn records(data: &[u8]) {
     let Some((&[chunk_bytes, choices], bytes)) = data.split_first_chunk() else { return };
     let chunks = bytes.chunks(usize::from(chunk_bytes).max(1));
-    assert_eq!(split([bytes]), split(chunks.clone()));
+    let (whole, is_valid) = split([bytes]);
+    let (divided, stays_valid) = split(chunks.clone());
+    // The splitter refuses an unknown frame in an incomplete record. In a complete one, it leaves that to the reader.
+    if is_valid && stays_valid {
+        assert_eq!(whole, divided);
+    } else {
+        assert!(whole.starts_with(&divided));
+    }
 
     let mut mux = Mux::new(choices & 1 == 1, PARAMETERS);
     let mut open = Vec::new();

@@ -53,6 +53,8 @@ pub(crate) use handover::SharedPort;
 pub(crate) use listener::{Listener, bind};
 pub(crate) use reachability::reachable;
 pub(crate) use socket::Socket;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) use workarounds::fuzz_packets;
 pub(crate) use workarounds::{ReceiveStream, SendStream, SentBuffers};
 
 use super::{CLOSE_GRACE, CLOSING_TIME, Connected, Path, Stream};

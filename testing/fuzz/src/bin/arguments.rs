@@ -4,7 +4,7 @@
 use std::{cell::LazyCell, collections::BTreeMap};
 
 use bytes::Bytes;
-use rpcnet::{ErrorKind, Executed, InProcess};
+use rpcnet::{ErrorKind, Executed, InProcess, Tensor};
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Runtime;
 
@@ -23,6 +23,7 @@ pub enum Anything {
     Nested(Vec<Anything>),
     Wide(u128, Vec<f32>),
     Buffered(Buffered),
+    Tensor(Tensor<f32>),
 }
 
 /// A type whose content serde buffers before it decodes it.

@@ -1,4 +1,4 @@
-//! Decodes small frames: hello, go-away, cancel and lane.
+//! Decodes small frames: hello, go-away, cancel, lane, credit, slots, outlook and login.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| rpcnet::__fuzzing::control(data));

@@ -103,6 +103,8 @@ mod tests;
 pub(super) use close_formatter::CertificateAlerts;
 pub(super) use first_windows::FirstWindows;
 pub(super) use paths::Paths;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) use reassembly::fuzzing::packets as fuzz_packets;
 pub(super) use reassembly::{Received, observe};
 pub(super) use send_buffer::SendBuffer;
 pub(crate) use sent_buffers::SentBuffers;

@@ -17,6 +17,9 @@
 //! size exceeds the limit by up to one packet, and the receiver may close the connection. So each side announces a
 //! lower limit than its QUIC library enforces.
 
+#[cfg(any(test, feature = "fuzzing"))]
+pub(super) mod fuzzing;
+
 use std::{
     collections::{BTreeMap, VecDeque},
     net::SocketAddr,
