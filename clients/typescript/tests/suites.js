@@ -8,6 +8,7 @@ import * as busyReaders from "./busy-readers.js";
 import * as computed from "./computed.js";
 import * as conformance from "./conformance.js";
 import * as credit from "./credit.js";
+import * as damagedInput from "./damaged-input.js";
 import * as faults from "./faults.js";
 import * as flow from "./flow.js";
 import * as forms from "./forms.js";
@@ -57,6 +58,7 @@ export async function runSuites(settings) {
     waitingCalls,
     flow,
     faults,
+    damagedInput,
     forms,
     links,
     outages,
