@@ -178,16 +178,18 @@ impl FromStr for Filter {
 
 impl fmt::Display for Filter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let in_one_line = |text: &str| text.replace(char::is_control, " ");
         if let Some(worker) = &self.worker {
-            write!(f, "worker {}", worker.replace(char::is_control, " "))?;
+            write!(f, "worker {}", in_one_line(worker))?;
         }
         for (index, Term { name, test }) in self.terms.iter().enumerate() {
             f.write_str(if index == 0 && self.worker.is_none() { "" } else { "," })?;
+            let name = in_one_line(name);
             match test {
-                Test::Present => f.write_str(name)?,
+                Test::Present => f.write_str(&name)?,
                 Test::Absent => write!(f, "!{name}")?,
-                Test::OneOf(values) => write!(f, "{name}={}", values.join("|").replace(char::is_control, " "))?,
-                Test::NoneOf(values) => write!(f, "{name}!={}", values.join("|").replace(char::is_control, " "))?,
+                Test::OneOf(values) => write!(f, "{name}={}", in_one_line(&values.join("|")))?,
+                Test::NoneOf(values) => write!(f, "{name}!={}", in_one_line(&values.join("|")))?,
             }
         }
         Ok(())
@@ -262,5 +264,11 @@ mod tests {
         check_error("!", "`!`");
         check_error("!zone=eu", "`!zone=eu`");
         check_error("a|b=c", "`a|b=c`");
+    }
+
+    #[test]
+    fn control_characters_in_a_name_are_shown_as_spaces() {
+        let filter: Filter = "a\rb, !c\u{1b}d, e\nf=g".parse().expect("a filter");
+        assert_eq!(filter.to_string(), "a b,!c d,e f=g");
     }
 }
