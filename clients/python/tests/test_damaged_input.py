@@ -5,7 +5,7 @@ from struct import pack
 
 import pytest
 from conftest import collect
-from test_peers import CONTROL, ECHO, HELLO, LANE, LIMITS, SERVER_CONTROL, STREAM, data, request, scripted
+from test_peers import CONTROL, HELLO, LIMITS, SERVER_CONTROL, STREAM, data, request, scripted
 
 import rpcnet
 from rpcnet import ErrorKind, RpcError
@@ -64,8 +64,11 @@ def test_damaged_json_is_read_or_is_a_value_error(api):
     assert outcomes_of(lambda copy: rpcnet.from_json(copy, kind), text, ValueError) == {"accepted", "refused"}
 
 
-async def check_calls(api, tmp_path, call, wrap, original):
-    """Answers each call with a damaged copy. No call may hang, and no error may reach the event loop."""
+async def check_calls(api, tmp_path, call, wrap, original, usual=None):
+    """Answers each call with a damaged copy. No call may hang, and no error may reach the event loop.
+
+    `usual` is the kind of error without damage. The server closes the connection after its answer.
+    """
 
     async def shout(text):
         return text
@@ -79,17 +82,17 @@ async def check_calls(api, tmp_path, call, wrap, original):
                 kinds.add(None)
             except RpcError as error:
                 kinds.add(error.kind)
-    assert {None, ErrorKind.PROTOCOL} <= kinds and ErrorKind.DEADLINE_EXCEEDED not in kinds
+    assert {usual, ErrorKind.PROTOCOL} <= kinds and ErrorKind.DEADLINE_EXCEEDED not in kinds
 
 
-async def test_damaged_control_frames_end_no_call_without_an_error(api, tmp_path):
+async def test_damaged_control_frames_are_ignored_or_are_violations(api, tmp_path):
     frames = frame(wire.CREDIT, pack("<QQB", STREAM, 1 << 20, 2)) + frame(wire.PING, b"ab")
     frames += frame(wire.UNUSED, pack("<QQ", STREAM, 9)) + frame(wire.GO_AWAY, pack("<I", 5000))
 
     def wrap(copy):
-        return data(CONTROL, copy, offset=len(HELLO)) + data(LANE, ECHO)
+        return data(CONTROL, copy, offset=len(HELLO))
 
-    await check_calls(api, tmp_path, lambda client: client.echo(b"ping"), wrap, frames)
+    await check_calls(api, tmp_path, lambda client: client.echo(b"ping"), wrap, frames, ErrorKind.CONNECTION)
 
 
 async def test_damaged_streams_give_items_or_an_error(api, tmp_path):
@@ -106,6 +109,6 @@ async def test_damaged_requests_are_answered_or_are_violations(api, tmp_path):
     frames = wire.LANE + request(api._Callback_shout, 0, text="a") + frame(wire.CANCEL, bytes(4))
 
     def wrap(copy):
-        return SERVER_CONTROL + data(5, copy) + data(LANE, ECHO)
+        return SERVER_CONTROL + data(5, copy)
 
-    await check_calls(api, tmp_path, lambda client: client.echo(b"ping"), wrap, frames)
+    await check_calls(api, tmp_path, lambda client: client.echo(b"ping"), wrap, frames, ErrorKind.CONNECTION)
