@@ -12,7 +12,7 @@ use super::input::Style;
 /// Renames types until each name has one meaning in all services, and moves them into a description of their own. Also
 /// returns the names that one service keeps because it comes first.
 ///
-/// Fails if a type is not defined, or is only another name for itself.
+/// Fails if a type is not defined, is only another name for itself, or nests too many sets.
 pub(super) fn unify(
     services: &mut [ServiceDescription],
     style: Style,
@@ -86,13 +86,23 @@ fn rename_keys<T>(map: &mut BTreeMap<String, T>, renamed: &BTreeMap<String, Stri
 }
 
 fn check(service: &ServiceDescription) -> Result<(), String> {
-    let parts = service.roots().chain(service.types.values().flat_map(TypeDefinition::parts));
-    if let Some(name) = parts.flat_map(Type::names).find(|name| !service.types.contains_key(*name)) {
+    let parts = || service.roots().chain(service.types.values().flat_map(TypeDefinition::parts));
+    if parts().any(|part| nested_sets(part) > NESTED_SETS_MAX) {
+        return Err(format!("a type has more than {NESTED_SETS_MAX} sets within each other: put one into a struct"));
+    }
+    if let Some(name) = parts().flat_map(Type::names).find(|name| !service.types.contains_key(*name)) {
         return Err(format!("the type `{name}` is not defined"));
     }
     let is_endless = |name: &&String| service.newtype(service.resolve(&Type::Named((*name).clone()))).is_some();
     service.types.keys().find(is_endless).map_or(Ok(()), |name| Err(format!("the type `{name}` has no values")))
 }
+
+fn nested_sets(ty: &Type) -> usize {
+    usize::from(matches!(ty, Type::Set(_))) + ty.parts().into_iter().map(nested_sets).max().unwrap_or(0)
+}
+
+/// The codec of a set contains that of its items twice, so each level doubles the size of a module.
+const NESTED_SETS_MAX: usize = 8;
 
 #[cfg(test)]
 mod tests {
@@ -119,6 +129,14 @@ mod tests {
         assert!(plain.types.keys().eq(&["B::Inner", "B::Outer", "Inner", "Outer"]));
         assert!(clashing.iter().eq(&["Inner", "Outer"]));
         assert_eq!(services[1].methods[0].response, Type::Named("B::Outer".into()));
+    }
+
+    #[test]
+    fn deeply_nested_sets_are_refused() {
+        let nested = |levels| (0..levels).fold(json!("binary"), |item, _| json!({"set": {"optional": item}}));
+        assert!(unify(&mut [service("A", nested(NESTED_SETS_MAX))], Style::Plain).is_ok());
+        let error = unify(&mut [service("A", nested(40))], Style::Plain).expect_err("a module of terabytes");
+        assert!(error.contains("sets within each other"), "{error}");
     }
 
     #[test]

@@ -15,7 +15,9 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
     if serde_json::from_str::<serde_json::Value>(lock).is_ok() {
         assert!(json::Value::parse(lock).is_some(), "the macro reads each file that the generated test reads");
     }
+    // Only the lexer of proc-macro2 accepts the reserved prefix `k#`. The compiler refuses it before the macro runs.
     if source.len() <= SOURCE_BYTES_MAX
+        && !source.contains("k#")
         && let Ok(item) = source.parse::<TokenStream>()
     {
         let options: TokenStream = r#"lock = "schema.lock""#.parse().expect("valid tokens");
