@@ -18,6 +18,11 @@ pub(crate) trait WindowMemory: fmt::Debug + Send + Sync {
 
     /// Returns whether memory is short, so that windows should grow slowly, and senders return what they do not use.
     fn is_scarce(&self) -> bool;
+
+    /// Returns whether the connection's streams hold so much credit that a busy one would gain from its return.
+    fn is_crowded(&self) -> bool {
+        false
+    }
 }
 
 /// The knowledge of a stream's reader when its window changes.

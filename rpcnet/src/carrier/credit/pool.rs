@@ -59,6 +59,10 @@ impl WindowMemory for PooledWindow {
     fn is_scarce(&self) -> bool {
         self.also.as_ref().is_some_and(|also| also.is_scarce())
     }
+
+    fn is_crowded(&self) -> bool {
+        !self.pool.is_plentiful()
+    }
 }
 
 impl Drop for PooledWindow {

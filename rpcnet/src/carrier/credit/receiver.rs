@@ -41,9 +41,6 @@ pub(super) struct Window {
     busy_from: u64,
 }
 
-/// A busy stream asks for the credit of others if it gets less than its first window divided by this number.
-const STARVED_PART: usize = 8;
-
 /// Whether the credit of other streams keeps a stream from the window that it needs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Need {
@@ -187,8 +184,8 @@ impl Window {
         if self.limit > before {
             // A stream that reads less than a window at a time would gain nothing from a larger one.
             let has_filled_window = self.read - self.busy_from > self.window.max(self.first_window) as u64;
-            let is_starved = self.window < wanted.min(self.first_window / STARVED_PART);
-            let is_denied = reader == Reader::KeepsUp && has_filled_window && is_starved;
+            let is_narrowed = self.window < wanted && self.memory.is_crowded();
+            let is_denied = reader == Reader::KeepsUp && has_filled_window && is_narrowed;
             self.report(false, if is_denied { Need::Denied } else { Need::Met });
         }
     }

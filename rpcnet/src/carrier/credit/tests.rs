@@ -132,14 +132,11 @@ async fn only_a_stream_that_keeps_filling_a_narrow_window_asks_for_credit() {
         subscriptions.iter_mut().for_each(|receiver| read_in_steps(receiver, WINDOW / 2));
     }
     assert!(!pool.is_plentiful() && !asks_for_credit(&credits));
-    read_in_steps(&mut subscriptions[0], 2 * WINDOW);
-    assert!(!asks_for_credit(&credits), "a part of a window suffices");
-    while !pool.is_used_up() {
-        subscriptions.push(open(subscriptions.len() as u64));
-        subscriptions.last_mut().expect("added").open();
-    }
     read_in_steps(&mut open(u64::MAX), 2 * WINDOW);
-    assert!(asks_for_credit(&credits));
+    assert!(asks_for_credit(&credits), "the subscriptions hold most of the pool");
+    subscriptions.truncate(2);
+    read_in_steps(&mut open(u64::MAX), 2 * WINDOW);
+    assert!(!asks_for_credit(&credits), "their credit would hardly widen the window");
 }
 
 #[tokio::test(start_paused = true)]
