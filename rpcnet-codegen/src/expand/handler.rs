@@ -29,11 +29,20 @@ fn alias(context: &Context<'_>) -> TokenStream {
     match context.reader {
         Reader::Reviewer(_) => quote!(#start self::#name as #handler;),
         Reader::Compiler if !visibility.is_empty() => {
-            let [mark, module] = ["mark", "alias"].map(|kind| format_ident!("__{kind}_of_{}", name.unraw()));
+            let digest = digest(context.service);
+            let [mark, module] = ["mark", "alias"].map(|kind| format_ident!("__{kind}_of_{}_{digest:x}", name.unraw()));
             quote!(#private::alias! { #mark, #module, #start #name as #handler; })
         }
         Reader::Compiler | Reader::Editor => quote!(#start #name as #handler;),
     }
+}
+
+/// Tells the service of a function from one with the same name in the module around it.
+fn digest(service: &Service) -> u32 {
+    const FACTOR: u32 = 31;
+    let text = service.original.to_token_stream().to_string();
+    let visible = text.bytes().filter(u8::is_ascii_alphanumeric);
+    visible.fold(0, |digest, byte| digest.wrapping_mul(FACTOR).wrapping_add(byte.into()))
 }
 
 /// Returns the trait as it is written, for `#[async_trait]`. Further bounds would break implementations such as for `&T`.
