@@ -45,7 +45,7 @@ use crate::{
 /// A gateway inside another HTTP server, such as axum or hyper. [`GrpcGatewayBuilder::into_service`] creates it.
 ///
 /// A [`RemoteCaller`] in the extensions of a request names its client. Requests without one count as a single client
-/// without an identity. The HTTP server needs HTTP/2 for gRPC, and should set `TCP_NODELAY`. Clones share their limits.
+/// without an identity, so one's request stream can make the gateway buffer the uploads of others. The HTTP server needs HTTP/2 for gRPC, and should set `TCP_NODELAY`. Clones share their limits.
 /// On `server.channel()`, handlers can [read all extensions](rpcnet::Context::extension).
 ///
 /// ```
