@@ -140,8 +140,10 @@ const SCRIPTS = {
   /** Shuts down during a stream. Its successor, which completes the stream, starts when that connection has ended. */
   restarting(peer, record) {
     peer.stream(STREAMING, [...STARTED, ...frame(0xa1, [record[record.indexOf("from") + 4]])]);
-    if (peer.number === 0) peer.stream(CONTROL, frame(0x84, [0, 0, 1, 0]));
-    else peer.stream(STREAMING, [...response(0), ...frame(0xa1)], true);
+    if (peer.number > 0) return peer.stream(STREAMING, [...response(0), ...frame(0xa1)], true);
+    peer.stream(CONTROL, frame(0x84, [0, 0, 1, 0]));
+    const leaving = setInterval(() => peer.stream(CONTROL, frame(0x0e)), 50);
+    peer.socket.on("close", () => clearInterval(leaving));
   },
 };
 

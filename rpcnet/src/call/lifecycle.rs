@@ -53,6 +53,8 @@ pub(crate) enum Unfinished {
     /// A listener, or an accepted connection without a session. Its client cannot return to the backlog, so it must get
     /// the hello and the go-away, after which it connects to the successor.
     Arrival,
+    /// A call of a connection to a method with `resume`. It also counts as a call in flight.
+    ResumableStream,
     /// A gateway that shuts down with the server.
     Gateway,
 }
@@ -72,6 +74,8 @@ pub(crate) struct Lifecycle {
     /// sends no notification.
     waiting: AtomicUsize,
     ended: Notify,
+    /// Notified when the clients should take their resumable streams away.
+    pub(crate) leave_due: Notify,
     /// The time within which calls in flight have to end after the server is stopped, if this time is limited.
     stop_limit: OnceLock<Duration>,
 }

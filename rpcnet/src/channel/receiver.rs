@@ -59,8 +59,8 @@ pub(crate) trait StreamHealth: Send + Sync {
     /// Waits until the connection accepts no new calls.
     fn until_closed(&self) -> BoxFuture<'_, ()>;
 
-    /// Waits until the peer has announced that it cuts its calls off after some time.
-    fn until_shutdown(&self) -> BoxFuture<'_, ()>;
+    /// Waits until the peer shuts down, and only resumable streams keep it from stopping.
+    fn until_dismissed(&self) -> BoxFuture<'_, ()>;
 
     /// Returns whether the connection has ended. The stream may still have items that arrived before.
     fn has_ended(&self) -> bool;

@@ -273,8 +273,7 @@ impl Resumer {
                 }
             };
             let can_wait_for_successor = async {
-                health.until_shutdown().await;
-                sleep(TIME_TO_FINISH).await;
+                health.until_dismissed().await;
                 // A handler that waited for the successor would hold up the drain of its own server.
                 let is_awaited = own_server.is_some_and(|server| server.is_draining());
                 !is_awaited && !health.has_ended() && channel.availability(&call) != Availability::Never
@@ -368,7 +367,3 @@ const PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// The pause after a failed attempt to leave a server that still sends items.
 const MOVE_AGAIN_AFTER: Duration = Duration::from_secs(1);
-
-/// The time in which a stream may finish at a server that shuts down, if no other one is ready. It is a small part of the
-/// 10 s for which calls wait for a restarting server.
-const TIME_TO_FINISH: Duration = Duration::from_secs(2);

@@ -51,6 +51,7 @@ pub(crate) struct MethodRoute {
     pub(crate) name: &'static str,
     pub(crate) id: u64,
     pub(crate) cancellable: bool,
+    pub(crate) is_resumable: bool,
     /// Whether a call can take over the slot of an earlier one, whose handler must stop for that.
     pub(super) has_tickets: bool,
     pub(crate) kind: MethodKind,
@@ -104,6 +105,7 @@ impl MethodRoute {
             name: method.full_name(),
             id: method.id(),
             cancellable: method.is_cancellable(),
+            is_resumable: method.resume_argument().is_some(),
             has_tickets: method.resume_argument().is_some() && method.is_cancellable(),
             kind: method.kind(),
             timeout: method.default_timeout().unwrap_or_default(),

@@ -1,10 +1,10 @@
 //! Shuts a server down, gracefully or immediately.
 
-use std::time::Duration;
+use std::{convert::Infallible, time::Duration};
 
 use tokio::{
     task::JoinSet,
-    time::{Instant, sleep_until, timeout_at},
+    time::{Instant, sleep, sleep_until, timeout_at},
 };
 
 use super::Server;
@@ -51,7 +51,7 @@ impl Server {
     ///
     /// Handlers that do not end by themselves, such as subscriptions, can wait for
     /// [`Context::draining`](crate::Context::draining). A resumable stream needs no such end: its client moves it to
-    /// another server, or leaves after 2 s and waits for the successor.
+    /// another server. If there is none, it leaves within 2 s of the last other call, and waits for the successor.
     ///
     /// Gateways on the server's [channel](Server::channel) shut down with it.
     ///
@@ -86,6 +86,7 @@ impl Server {
             () = life.stopped(), if !stopped_before => false,
             () = drained => true,
             () = sleep_until(cut_off) => false,
+            never = self.dismiss_resumable_streams() => match never {},
         };
         let (abandoned_calls, abandoned_connections) = life.abandoned();
         let complete = complete && abandoned_calls == 0;
@@ -189,6 +190,18 @@ impl Server {
         self.run_stop_hooks(Instant::now() + STOP_TIME).await;
     }
 
+    /// Asks the clients to leave whenever only resumable streams are in flight. While other calls run, the streams cost
+    /// no time, and those calls may need their items.
+    async fn dismiss_resumable_streams(&self) -> Infallible {
+        let life = self.shared.life();
+        loop {
+            sleep(TIME_TO_FINISH).await;
+            if self.calls_in_flight() == life.count(Unfinished::ResumableStream) {
+                life.leave_due.notify_waiters();
+            }
+        }
+    }
+
     /// Waits until the gateways on the server's channel have sent their last responses.
     async fn wait_for_gateways(&self) {
         let life = self.shared.life();
@@ -218,3 +231,7 @@ async fn join(hooks: &mut JoinSet<()>) {
 
 /// The maximum time for stopping the server, including the time for closing the sockets on a busy machine.
 const STOP_TIME: Duration = STOP_GRACE.saturating_add(STOP_GRACE_MIN);
+
+/// The time in which a resumable stream may finish. It is a small part of the 10 s for which calls wait for a restarting
+/// server.
+const TIME_TO_FINISH: Duration = Duration::from_secs(2);

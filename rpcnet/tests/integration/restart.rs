@@ -2,8 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures::{Stream, StreamExt, TryStreamExt};
-use rpcnet::{Client, Server, ShutdownOutcome, stream};
+use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
+use rpcnet::{Client, Server, ShutdownOutcome, Streaming, stream};
 use tokio::{
     sync::Notify,
     time::{Instant, sleep},
@@ -32,6 +32,10 @@ trait Feed {
     #[rpc(resume = from)]
     async fn quiet(&self, from: u32) -> impl Stream<Item = u32> {
         stream::iter(from..from).chain(stream::pending())
+    }
+
+    async fn count_items(&self, items: Streaming<u32>) -> usize {
+        items.count().await
     }
 }
 
@@ -94,6 +98,38 @@ fn resumable_stream_that_is_about_to_finish_needs_no_successor() {
         let numbers = client.numbers(0, 3).await.expect("a stream").try_collect::<Vec<_>>();
         let (outcome, numbers) = tokio::join!(server.shutdown(DRAIN), numbers);
         assert_eq!((outcome, numbers.expect("all numbers")), (ShutdownOutcome::Complete, vec![0, 1, 2]));
+    });
+}
+
+#[test]
+fn resumable_stream_stays_while_a_call_of_another_client_needs_its_items() {
+    network::run(async {
+        let (server, channel) = start().await;
+        let numbers = FeedClient::new(channel).numbers(0, 50).await.expect("a stream");
+        let uploader = FeedClient::new(raw_client(&server).await);
+        let count = tokio::spawn(uploader.count_items(numbers.map(|number| number.expect("an item"))));
+        while server.calls_in_flight() < 2 {
+            sleep(PAUSE).await;
+        }
+        assert_eq!(server.shutdown(DRAIN).await, ShutdownOutcome::Complete);
+        assert_eq!(count.await.expect("no panic").expect("a response"), 50);
+    });
+}
+
+#[test]
+fn resumable_stream_leaves_after_the_last_other_call() {
+    network::run(async {
+        let (server, channel) = start().await;
+        let client = FeedClient::new(channel);
+        let quiet = tokio::spawn(client.quiet(0).await.expect("a stream").count());
+        let items = stream::iter(0..30).then(async |item| sleep(PAUSE).map(|()| item).await);
+        let count = tokio::spawn(client.count_items(items));
+        while server.calls_in_flight() < 2 {
+            sleep(PAUSE).await;
+        }
+        assert_eq!(server.shutdown(DRAIN).await, ShutdownOutcome::Complete);
+        assert_eq!(count.await.expect("no panic").expect("a response"), 30);
+        assert!(!quiet.is_finished());
     });
 }
 

@@ -26,8 +26,6 @@ from ._watch import Watch
 T = TypeVar("T")
 # The time for cancelled handlers to end, and for their responses to leave.
 _STOP_GRACE = 0.25
-# The time in which a resumable stream may finish at a server that shuts down, if no other one is ready.
-_TIME_TO_FINISH = 2
 # The streams that streaming calls leave free, as in docs/WIRE.md.
 _CONTROL_AND_LANES = 17
 _CALL_STREAMS = 32
@@ -99,7 +97,6 @@ class Connection:
         self._request_bytes_max = 0
         self._is_duplex = False
         self._has_go_away = False
-        self._shutdown_timer: asyncio.TimerHandle | None = None
         self.mux.on_close.append(self.retire)
 
     async def greet(self, on_answer: Callable[[], None]) -> None:
@@ -217,6 +214,7 @@ class Connection:
         limit = self.config.timeout if timeout is None else timeout
         self.attempts = {attempt for attempt in self.attempts if attempt.can_complete(closer)}
         self.session.go_away(limit)
+        self.session.dismiss_resumable_streams()
         await wait(self._idle(), limit)
         self.session.stop()
         if timeout is None:
@@ -296,24 +294,17 @@ class Connection:
     async def _read_control(self) -> None:
         reader = Reader(self._control)
         while True:
-            kind, payload = await reader.read(wire.GO_AWAY, wire.CREDIT, wire.ALLOWANCE)
+            kind, payload = await reader.read(wire.GO_AWAY, wire.LEAVE, wire.CREDIT, wire.ALLOWANCE)
             if kind == wire.GO_AWAY:
-                has_time_limit = any(payload[: wire.U32.size])
-                if has_time_limit and not self._shutdown_timer:
-                    self._shutdown_timer = self.mux.loop.call_later(_TIME_TO_FINISH, self._make_room)
                 self._has_go_away = True
                 self.retire(from_status(Status.DRAINING))
+            elif kind == wire.LEAVE:
+                for attempt in list(self.attempts):
+                    attempt.leave()
             elif self.credits and kind == wire.CREDIT:
                 self.credits.on_grant(payload)
             elif self.credits:
                 self.credits.on_allowance(payload)
-
-    def _make_room(self) -> None:
-        """Ends the resumable streams, which would delay the server's successor. Repeats that for late ones."""
-        if not self.mux.error:
-            self._shutdown_timer = self.mux.loop.call_later(_TIME_TO_FINISH, self._make_room)
-            for attempt in list(self.attempts):
-                attempt.leave()
 
     def _accept(self, stream: Stream) -> None:
         self._spawn(self._read_stream(Reader(stream, self.config.max_message_size)))

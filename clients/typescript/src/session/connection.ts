@@ -33,7 +33,6 @@ export const NO_ANSWER = new RpcError("connection", "no", "the server did not re
 const enum Max {
   callStreams = 256,
   responseStreams = 1024,
-  timeToFinish = 2000, // The time of a resumable stream at a server that shuts down, if no other one is ready.
 }
 
 export class Connection implements MuxEvents, SocketEvents {
@@ -46,7 +45,7 @@ export class Connection implements MuxEvents, SocketEvents {
   #reportedHealth: Health = "alive";
   readonly #socket: Socket;
   readonly #control: Stream;
-  #patience: Patience; // Limits the wait for the hello, and at a shutdown that for resumable streams.
+  readonly #patience: Patience; // Limits the wait for the hello.
   readonly #alarm = new Alarm(() => this.#checkLiveness(performance.now()));
   #isAdopted = false;
   readonly #earlyStreams: Stream[] = []; // The server's streams that have arrived before the adoption.
@@ -153,22 +152,13 @@ export class Connection implements MuxEvents, SocketEvents {
     const { drain } = this.caller;
     const reading = eachFrame(this.#control, {
       ...credits?.handlers,
-      [FrameKind.goAway]: (payload) => {
-        drain();
-        if (payload.uint(4) && !this.mux.error) this.#makeRoom();
+      [FrameKind.goAway]: drain,
+      [FrameKind.leave]: () => {
+        for (const stream of this.mux.streams) stream.onAlternative?.();
       },
     });
     void reading.catch(this.check).then(drain);
     this.#onChange();
-  }
-
-  /** Soon ends the resumable streams, which would delay the server's successor. Repeats that for late ones. */
-  #makeRoom(): void {
-    this.#patience.stop();
-    this.#patience = new Patience(Max.timeToFinish, () => {
-      this.#makeRoom();
-      for (const stream of this.mux.streams) stream.onAlternative?.();
-    });
   }
 
   async #accept(stream: Stream): Promise<void> {

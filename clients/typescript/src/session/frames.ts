@@ -23,6 +23,7 @@ export const enum FrameKind {
   credit = 0x0b,
   allowance = 0x0c,
   unused = 0x0d,
+  leave = 0x0e,
   cancel = 0x12,
   request = 0x90,
   response = 0x91,

@@ -58,11 +58,10 @@ fn apply(Frame { kind, payload }: &Frame, shared: &Shared, pools: Option<&Pools>
             let GoAway { time_left_ms } = GoAway::read(payload)?;
             tracing::debug!(time_left_ms, "the server is shutting down");
             shared.permits.close();
-            // A byte stream that the application has given may be the only one that it has.
-            if time_left_ms != 0 && Link::carrier(&*shared.carrier) != Carrier::Stream {
-                shared.health.shutdown.set();
-            }
         }
+        // A byte stream that the application has given may be the only one that it has.
+        FrameKind::Leave if Link::carrier(&*shared.carrier) == Carrier::Stream => {}
+        FrameKind::Leave => shared.health.dismissed.set(),
         FrameKind::Credit => shared.credit.grants.on_grant(Grant::read(payload)?),
         FrameKind::Unused => shared.credit.grants.on_unused(Unused::read(payload)?),
         FrameKind::Allowance => shared.credit.grants.set_allowance(read_bytes(*kind, payload)?),

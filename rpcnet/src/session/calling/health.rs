@@ -37,8 +37,8 @@ pub struct ConnectionHealth {
     is_director: bool,
     tolerance: Mutex<Duration>,
     pub(super) probe_requested: Notify,
-    /// Set when a go-away announces the time at which the peer cuts its calls off, and it can have a successor.
-    pub(super) shutdown: Latch,
+    /// Set when the peer asks its resumable streams to leave, and can have a successor.
+    pub(super) dismissed: Latch,
     /// Set when the carrier is closed.
     pub(super) ended: Latch,
 }
@@ -66,7 +66,7 @@ impl ConnectionHealth {
             is_director: false,
             tolerance: Mutex::new(tolerance),
             probe_requested: Notify::new(),
-            shutdown: Latch::default(),
+            dismissed: Latch::default(),
             ended: Latch::default(),
         }
     }

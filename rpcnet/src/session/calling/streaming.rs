@@ -229,8 +229,8 @@ impl StreamHealth for MethodHealth {
         Box::pin(self.health.closed())
     }
 
-    fn until_shutdown(&self) -> BoxFuture<'_, ()> {
-        Box::pin(self.health.shutdown.wait())
+    fn until_dismissed(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.health.dismissed.wait())
     }
 
     fn has_ended(&self) -> bool {

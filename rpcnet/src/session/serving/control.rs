@@ -1,5 +1,5 @@
 //! Serves the control stream: exchanges hello frames, answers pings, lends slots, exchanges credit, and sends
-//! a go-away frame.
+//! the frames of a drain.
 
 use std::{future::pending, pin::pin, sync::atomic::Ordering, time::Duration};
 
@@ -55,7 +55,9 @@ pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send
         login.put(&mut out);
     }
     let mut announcer = has_outlooks.then(|| Announcer::start(session, &mut out));
-    let mut go_away = pin!(go_away_due(session, hello, Told::Nothing));
+    let mut go_away = pin!(go_away_due(session, hello));
+    let mut told = false;
+    let mut leave = pin!(host.accounts.life.leave_due.notified());
     let mut ended = false;
     let mut pings = RateLimiter::new(PING_INTERVAL, PING_BURST);
     let mut allowance = None;
@@ -98,31 +100,21 @@ pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send
             },
             Some(()) = OptionFuture::from(lender.as_mut().map(|lender| lender.put_offers(&mut out))) => {}
             Some(outlooks) = OptionFuture::from(announcer.as_mut().map(Announcer::next)) => outlooks.put(&mut out),
-            until = &mut go_away => {
-                go_away.set(go_away_due(session, hello, if until.is_some() { Told::Limit } else { Told::NoLimit }));
+            until = &mut go_away, if !told => {
+                told = true;
                 GoAway::new(until.map(|until| until.saturating_duration_since(Instant::now()))).put(&mut out);
+            }
+            () = &mut leave, if told && !is_backlogged => {
+                leave.set(host.accounts.life.leave_due.notified());
+                put_frame(&mut out, FrameKind::Leave, &[]);
             }
         }
     }
 }
 
-/// The last go-away that a client has got.
-enum Told {
-    Nothing,
-    NoLimit,
-    Limit,
-}
-
-/// Waits until the client should use another connection, or learn that its time there has become limited. Returns the
-/// time at which calls will be cut off, if any.
-async fn go_away_due(session: &Session, hello: Hello, told: Told) -> Option<Instant> {
+/// Waits until the client should use another connection. Returns the time at which calls will be cut off, if any.
+async fn go_away_due(session: &Session, hello: Hello) -> Option<Instant> {
     let mut phase = session.host.accounts.life.watch();
-    match told {
-        Told::Nothing => {}
-        // This cannot fail, because the session keeps the sender.
-        Told::NoLimit => drop(phase.wait_for(|phase| matches!(phase, ServerPhase::Draining { until: Some(_) })).await),
-        Told::Limit => pending().await,
-    }
     tokio::select! {
         biased;
         phase = phase.wait_for(|phase| *phase != ServerPhase::Serving) => match *phase.ok()? {

@@ -13,7 +13,9 @@ use futures::future::OptionFuture;
 use super::{Session, drain::StreamRegistration, incoming, outlet::Outlet, requests};
 use crate::{
     ErrorKind, Executed, MethodKind, RpcError,
-    call::{BUDGET_STEP_BYTES, CountGuard, MessageQueue, Part, Recipient, StreamingHandler, call_cancelled},
+    call::{
+        BUDGET_STEP_BYTES, CountGuard, MessageQueue, Part, Recipient, StreamingHandler, Unfinished, call_cancelled,
+    },
     carrier::{FrameReceiver, SendStream, Subscription},
     dispatch::{AdmittedCall, QUEUE_BYTES_MAX},
     limits::{CallCharge, MemoryReservation, Until, Use},
@@ -51,7 +53,8 @@ impl<'a> ServedStream<'a> {
         };
         let route = admitted.route;
         let reports_progress = obeys_credit && (route.raw || route.kind == MethodKind::ClientStreaming);
-        let kept = (permit, Arc::clone(&memory));
+        let resumable = route.is_resumable.then(|| session.host.accounts.life.begin(Unfinished::ResumableStream));
+        let kept = (resumable, permit, Arc::clone(&memory));
         let handler = session.gate.start_streaming(admitted, arguments, recipient, kept, |context| open.start(context));
         handler.responses.buffer_beyond_credit(session.carrier.send_buffer_bytes() + 2 * QUEUE_BYTES_MAX);
         let responses: Weak<MessageQueue> = Arc::downgrade(&handler.responses);

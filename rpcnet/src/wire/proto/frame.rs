@@ -49,6 +49,8 @@ byte_enum! {
         Allowance = 0x0c,
         /// Control stream: the sender of a streaming call's data returns credit that it does not need.
         Unused = 0x0d,
+        /// Control stream: only resumable streams keep the server from stopping, so they should wait for its successor.
+        Leave = 0x0e,
         /// Lane or call stream: the head of a request. On a lane, the message follows in the same frame.
         Request = 0x90,
         /// Lane or call stream: the status of a finished call. On a lane, the message follows in the same frame.
