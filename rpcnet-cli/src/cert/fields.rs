@@ -4,14 +4,15 @@
 
 use rcgen::{DistinguishedName, DnType, DnValue};
 use time::OffsetDateTime;
-use yasna::{Tag, parse_ber, tags};
+use yasna::{parse_ber, tags};
 
 const SUBJECT_KEY_IDENTIFIER: &[u64] = &[2, 5, 29, 14];
 const KEY_USAGE: &[u64] = &[2, 5, 29, 15];
 const BASIC_CONSTRAINTS: &[u64] = &[2, 5, 29, 19];
 /// A bit in the first byte of the key usage.
 const KEY_CERT_SIGN: u8 = 0b100;
-const EXTENSIONS_TAG: u64 = 3;
+/// The first byte of the field with the extensions.
+const EXTENSIONS_TAG: u8 = 0xa3;
 
 pub(super) struct Fields {
     pub(super) not_before: OffsetDateTime,
@@ -30,14 +31,13 @@ impl Fields {
             return None;
         };
         let validity = elements(validity)?;
-        let tag = Tag::context(EXTENSIONS_TAG);
-        let extensions = parse_ber(extensions, |reader| reader.read_tagged(tag, |inner| inner.read_der())).ok()?;
+        let extensions = elements(extensions).filter(|_| extensions.starts_with(&[EXTENSIONS_TAG]))?;
         Some(Self {
             not_before: time(validity.first()?)?,
             not_after: time(validity.last()?)?,
             public_key: public_key.clone(),
             subject: subject.clone(),
-            extensions: elements(&extensions)?,
+            extensions: elements(extensions.first()?)?,
         })
     }
 
@@ -45,8 +45,7 @@ impl Fields {
     pub(super) fn subject(&self) -> Option<DistinguishedName> {
         let mut name = DistinguishedName::new();
         for set in elements(&self.subject)? {
-            let attributes = parse_ber(&set, |reader| reader.collect_set_of(|inner| inner.read_der())).ok()?;
-            let [attribute] = &*attributes else { return None };
+            let [attribute] = &*elements(&set)? else { return None };
             let (id, value) = id_and_value(attribute)?;
             let kind = DnType::from_oid(&id);
             if name.get(&kind).is_some() {
@@ -79,8 +78,27 @@ impl Fields {
     }
 }
 
-fn elements(sequence: &[u8]) -> Option<Vec<Vec<u8>>> {
-    parse_ber(sequence, |reader| reader.collect_sequence_of(|inner| inner.read_der())).ok()
+/// Returns the encoded elements of a sequence, a set or a tagged value. yasna 0.6 panics if it skips one with a huge length.
+fn elements(der: &[u8]) -> Option<Vec<Vec<u8>>> {
+    let (mut content, []) = split_content(der)? else { return None };
+    let mut all = Vec::new();
+    while !content.is_empty() {
+        let (_, rest) = split_content(content)?;
+        all.push(content.split_off(..content.len() - rest.len())?.to_vec());
+    }
+    Some(all)
+}
+
+/// Returns the content of the first element, and the bytes after it.
+fn split_content(der: &[u8]) -> Option<(&[u8], &[u8])> {
+    const LONG_LENGTH: u8 = 0x80;
+    const LONG_TAG: u8 = 0x1f;
+    let (&[_, first], rest) = der.split_first_chunk().filter(|([tag, _], _)| tag & LONG_TAG != LONG_TAG)?;
+    let Some(digits) = first.checked_sub(LONG_LENGTH) else { return rest.split_at_checked(first.into()) };
+    let (digits, rest) = rest.split_at_checked(digits.into()).filter(|(digits, _)| !digits.is_empty())?;
+    let length =
+        digits.iter().try_fold(0_usize, |length, digit| Some(length.checked_mul(256)? | usize::from(*digit)))?;
+    rest.split_at_checked(length)
 }
 
 /// Splits an extension, or an attribute of a name.
@@ -108,4 +126,18 @@ fn string(der: &[u8]) -> Option<DnValue> {
 fn time(der: &[u8]) -> Option<OffsetDateTime> {
     let before_2050 = parse_ber(der, |reader| Ok(*reader.read_utctime()?.datetime()));
     before_2050.or_else(|_| parse_ber(der, |reader| Ok(*reader.read_generalized_time()?.datetime()))).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn huge_length_is_refused_at_each_level() {
+        let mut der = [&[0x30, 0x88][..], &[0xff; 8]].concat();
+        for _ in 0..4 {
+            assert!(Fields::parse(&der).is_none());
+            der = [&[0x30, der.len() as u8][..], &der].concat();
+        }
+    }
 }

@@ -62,6 +62,8 @@ pub(crate) fn is_id(name: &str) -> bool {
 
 /// Returns the first eight bits of the extension `keyUsage`, which are zero if there is none (RFC 5280, section
 /// 4.2.1.3). Returns `None` if the extensions can't be read.
+///
+/// webpki must have accepted the certificate, because yasna 0.6 panics if it skips an element with a huge length.
 fn key_usage(certificate: &[u8]) -> Option<u8> {
     let read = |reader: BERReader<'_, '_>| reader.read_der();
     let elements = |sequence: &[u8]| parse_ber(sequence, |reader| reader.collect_sequence_of(read)).ok();
