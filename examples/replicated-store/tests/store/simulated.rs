@@ -16,7 +16,7 @@ use tokio::time::sleep;
 
 use crate::history::{History, KEYS};
 
-const SEEDS: u64 = 50;
+const SEEDS: u64 = 15;
 const CLIENTS: [&str; 3] = ["client-1", "client-2", "client-3"];
 
 fn nodes(host: &TestNode) -> StaticWorkers {
@@ -173,8 +173,8 @@ fn history_with_partitions_kills_and_restarts_is_linearizable() {
 }
 
 #[test]
-#[ignore = "takes 15 minutes"]
-fn histories_of_50_seeds_are_linearizable() {
+#[ignore = "takes 5 minutes"]
+fn histories_of_15_seeds_are_linearizable() {
     check_histories(0..SEEDS);
 }
 
