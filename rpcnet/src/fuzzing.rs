@@ -6,7 +6,6 @@
 use std::fmt::Debug;
 
 use bytes::{Bytes, BytesMut};
-use rustls::pki_types::CertificateDer;
 
 use crate::{
     ErrorKind, Metadata,
@@ -34,7 +33,7 @@ pub fn quic(data: &[u8]) {
 
 /// Reads the names in a peer's certificate. Its description for the log must be one line.
 pub fn certificate(data: &[u8]) {
-    let certificate = CertificateDer::from(data);
+    let certificate = data.into();
     assert!(!names_and_issuer(&certificate).contains(char::is_control));
     let _ = (peer_identity(&certificate), spiffe_id(&certificate));
 }

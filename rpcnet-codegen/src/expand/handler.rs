@@ -29,8 +29,8 @@ fn alias(context: &Context<'_>) -> TokenStream {
     match context.reader {
         Reader::Reviewer(_) => quote!(#start self::#name as #handler;),
         Reader::Compiler if !visibility.is_empty() => {
-            let digest = digest(context.service);
-            let [mark, module] = ["mark", "alias"].map(|kind| format_ident!("__{kind}_of_{}_{digest:x}", name.unraw()));
+            let mark = format_ident!("__mark_of_{}_{:x}", name.unraw(), digest(context.service));
+            let module = format_ident!("__alias_of_{}", name.unraw());
             quote!(#private::alias! { #mark, #module, #start #name as #handler; })
         }
         Reader::Compiler | Reader::Editor => quote!(#start #name as #handler;),

@@ -11,7 +11,7 @@ pub const fn Users() -> ::rpcnet::__private::ServiceTrait<UsersMethods> {
     ::rpcnet::__private::ServiceTrait::NEW
 }
 ::rpcnet::__private::alias! {
-    __mark_of_Users_d8d347a8, __alias_of_Users_d8d347a8, #[doc =
+    __mark_of_Users_d8d347a8, __alias_of_Users, #[doc =
     " An alias of [`Users`], the trait that servers implement."]
     #[allow(clippy::pub_use)] pub use Users as UsersHandler;
 }

@@ -13,7 +13,7 @@ pub trait Greeting: ::rpcnet::__private::Send + ::rpcnet::__private::Sync + 'sta
     >;
 }
 ::rpcnet::__private::alias! {
-    __mark_of_Greeting_85247c1, __alias_of_Greeting_85247c1, #[doc =
+    __mark_of_Greeting_85247c1, __alias_of_Greeting, #[doc =
     " An alias of [`Greeting`], the trait that servers implement."]
     #[allow(clippy::pub_use)] pub use Greeting as GreetingHandler;
 }

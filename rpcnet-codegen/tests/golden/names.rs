@@ -13,7 +13,7 @@ pub trait r#Match: ::rpcnet::__private::Send + ::rpcnet::__private::Sync + 'stat
     >;
 }
 ::rpcnet::__private::alias! {
-    __mark_of_Match_3f819129, __alias_of_Match_3f819129, #[doc =
+    __mark_of_Match_3f819129, __alias_of_Match, #[doc =
     " An alias of [`Match`], the trait that servers implement."]
     #[allow(clippy::pub_use)] pub use r#Match as MatchHandler;
 }

@@ -39,7 +39,7 @@ pub(crate) trait Orders: std::fmt::Debug + ::rpcnet::__private::Send + ::rpcnet:
     >;
 }
 ::rpcnet::__private::alias! {
-    __mark_of_Orders_db69a419, __alias_of_Orders_db69a419, #[doc =
+    __mark_of_Orders_db69a419, __alias_of_Orders, #[doc =
     " An alias of [`Orders`], the trait that servers implement."] pub (crate) use Orders
     as OrdersHandler;
 }

@@ -22,7 +22,7 @@ pub trait Lamp: ::rpcnet::__private::Send + ::rpcnet::__private::Sync + 'static 
     >;
 }
 ::rpcnet::__private::alias! {
-    __mark_of_Lamp_d8e23dca, __alias_of_Lamp_d8e23dca, #[doc =
+    __mark_of_Lamp_d8e23dca, __alias_of_Lamp, #[doc =
     " An alias of [`Lamp`], the trait that servers implement."] #[allow(clippy::pub_use)]
     pub use Lamp as LampHandler;
 }

@@ -42,7 +42,7 @@ pub trait Chat: ::rpcnet::__private::Send + ::rpcnet::__private::Sync + 'static 
     >;
 }
 ::rpcnet::__private::alias! {
-    __mark_of_Chat_d77f09dc, __alias_of_Chat_d77f09dc, #[doc =
+    __mark_of_Chat_d77f09dc, __alias_of_Chat, #[doc =
     " An alias of [`Chat`], the trait that servers implement."] #[allow(clippy::pub_use)]
     pub use Chat as ChatHandler;
 }

@@ -276,7 +276,9 @@ impl Resumer {
                 health.until_dismissed().await;
                 // A handler that waited for the successor would hold up the drain of its own server.
                 let is_awaited = own_server.is_some_and(|server| server.is_draining());
-                !is_awaited && !health.has_ended() && channel.availability(&call) != Availability::Never
+                // If another server is ready, the stream moves, and stays here only if that server refuses it.
+                let needs_successor = !matches!(channel.availability(&call), Availability::Now | Availability::Never);
+                !is_awaited && !health.has_ended() && needs_successor
             };
             tokio::select! {
                 biased;
