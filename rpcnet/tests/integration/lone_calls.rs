@@ -64,8 +64,10 @@ impl Desk for Clerk {
         let mut released = pin!(self.released.notified());
         let recorded = poll_fn(|cx| {
             *self.waker.lock().expect("no panic") = Some(cx.waker().clone());
+            // A release that follows the event must not complete this same poll.
+            let polled = released.as_mut().poll(cx);
             let _ = self.events.send(Event::Polled);
-            released.as_mut().poll(cx)
+            polled
         });
         recorded.await;
         assert!(!panics, "the caller has asked for a panic");
