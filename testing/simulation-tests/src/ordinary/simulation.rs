@@ -189,6 +189,10 @@ impl World {
             return Ok(callers::run(&self.plan, self.setup, start, channel).await);
         }
         let server = if self.plan.route == Route::Director { DIRECTOR } else { WORKERS[0] };
+        if server == DIRECTOR {
+            // An earlier handshake is repeated only after a second, and the calls of that time would arrive at once.
+            sleep(DIRECTOR_START).await;
+        }
         let client = AnyChannel::new(Client::connect(addr_of(server), self.client_config()?).await?);
         Ok(callers::run(&self.plan, self.setup, start, |_| client.clone()).await)
     }
@@ -243,5 +247,7 @@ const PORT: u16 = 7443;
 
 /// The delay of a packet, which is also the step of the simulation.
 const LATENCY: Duration = Duration::from_millis(2);
+/// The time in which a director connects to its workers, and starts to listen.
+const DIRECTOR_START: Duration = Duration::from_millis(50);
 const SLOW_LATENCY: Duration = Duration::from_millis(350);
 const WANDERING_LATENCY: Duration = Duration::from_millis(250);
