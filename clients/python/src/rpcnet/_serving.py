@@ -57,6 +57,7 @@ class Session:
         self._sending_lanes: set[Stream] = set()
         self._wants_load = False
         self._control: Stream | None = None
+        self._dismissal: asyncio.TimerHandle | None = None
         host.sessions.add(self)
         mux.on_close.append(lambda _: host.sessions.discard(self))
         mux.on_close.append(lambda _: self.stop())
@@ -82,9 +83,9 @@ class Session:
                 return
             if all(call.is_resumable for session in self.host.sessions for call in session.calls):
                 self._control.write(frame(wire.LEAVE))
-            self.dismiss_resumable_streams()
+            self._dismissal = self.mux.loop.call_later(_TIME_TO_FINISH, check)
 
-        self.mux.loop.call_later(_TIME_TO_FINISH, check)
+        self._dismissal = self._dismissal or self.mux.loop.call_later(_TIME_TO_FINISH, check)
 
     def stop(self, cancels_calls: bool = True) -> None:
         """Refuses further calls."""
