@@ -52,8 +52,6 @@ pub(crate) struct MethodRoute {
     pub(crate) id: u64,
     pub(crate) cancellable: bool,
     pub(crate) is_resumable: bool,
-    /// Whether a call can take over the slot of an earlier one, whose handler must stop for that.
-    pub(super) has_tickets: bool,
     pub(crate) kind: MethodKind,
     /// The timeout in the trait, or zero.
     pub(super) timeout: Duration,
@@ -98,6 +96,11 @@ struct Entry {
 type MakeDispatcher = Box<dyn Fn() -> Box<dyn Dispatch> + Send + Sync>;
 
 impl MethodRoute {
+    /// Returns whether a call can take over the slot of an earlier one, whose handler must stop for that.
+    pub(super) fn has_tickets(&self) -> bool {
+        self.is_resumable && self.cancellable
+    }
+
     pub(super) fn new(method: &Method, service: usize, position: usize, raw: bool) -> Self {
         Self {
             service,
@@ -106,7 +109,6 @@ impl MethodRoute {
             id: method.id(),
             cancellable: method.is_cancellable(),
             is_resumable: method.resume_argument().is_some(),
-            has_tickets: method.resume_argument().is_some() && method.is_cancellable(),
             kind: method.kind(),
             timeout: method.default_timeout().unwrap_or_default(),
             allowed_peers: method.allowed_peers(),
