@@ -450,36 +450,6 @@ async def test_unread_stream_suspends_its_generator_until_it_is_cancelled(api, t
     await serve_script(api, tmp_path, script, [(api._Behaviour_flood, flood)])
 
 
-async def test_shutdown_asks_resumable_streams_to_leave_after_the_last_other_call(api, tmp_path, monkeypatch):
-    monkeypatch.setattr("rpcnet._serving._TIME_TO_FINISH", 0.01)
-    unary, resumable = api._Callback_shout, api._Behaviour_numbers
-    running, release, seen = asyncio.Barrier(3), asyncio.Event(), []
-
-    async def shout(text):
-        await running.wait()
-        await release.wait()
-        return text
-
-    async def numbers(*_):
-        await running.wait()
-        yield await asyncio.Future()
-
-    async def answer(reader, writer):
-        calls = data(5, wire.LANE + request(unary, 0, text="a"))
-        calls += streaming(9, resumable, **{"to": 1, "batch": 1, "from": 0})
-        writer.write(SERVER_CONTROL + calls + data(LANE, ECHO))
-        await reader.readuntil(frame(wire.GO_AWAY, wire.U32.pack(30_001)))
-        asyncio.get_running_loop().call_later(0.2, release.set)
-        seen.append(await reader.readuntil(frame(wire.LEAVE)))
-
-    services = [rpcnet.Service([(unary, shout), (resumable, numbers)])]
-    async with asyncio.timeout(20), scripted(tmp_path, answer, services=services) as client:
-        await api.BehaviourClient(client).echo(b"ping")
-        await running.wait()
-        await client.close(30)
-    assert frame(wire.RESPONSE, bytes(6) + b"\xa1a") in seen[0]
-
-
 async def test_shutdown_refuses_the_calls_of_a_peer_that_ignores_the_go_away(api, tmp_path):
     method, release, shutdowns = api._Callback_shout, asyncio.Event(), []
 

@@ -35,6 +35,7 @@ pub(crate) struct ServerSettings {
     /// The identity that the server started with. The secret for stateless resets is derived from its key.
     pub(crate) first_identity: Identity,
     pub(crate) has_shared_reset_secret: bool,
+    pub(crate) dismisses_streams: bool,
     pub(crate) client_auth: ClientAuth,
     pub(crate) bind_addr: SocketAddr,
     /// Whether gateways, too, may listen only on loopback.
@@ -120,6 +121,7 @@ impl ServerConfig {
             listeners: Listeners::default(),
             handover_socket: None,
             has_shared_reset_secret: false,
+            dismisses_streams: false,
             connection: ConnectionDraft::default(),
             places: Places::default(),
         }
@@ -228,7 +230,7 @@ impl ServerConfig {
 /// | limits of memory | [`with_max_depth`](Self::with_max_depth), [`with_memory_budget`](Self::with_memory_budget), [`with_max_memory_for_messages`](Self::with_max_memory_for_messages), [`with_max_memory_per_connection`](Self::with_max_memory_per_connection) |
 /// | timeouts | [`with_silence_timeout`](Self::with_silence_timeout), [`with_idle_timeout`](Self::with_idle_timeout), [`with_max_unary_timeout`](Self::with_max_unary_timeout), [`with_stall_timeout`](Self::with_stall_timeout), [`with_handshake_timeout`](Self::with_handshake_timeout), [`with_stuck_after`](Self::with_stuck_after), [`with_keep_alive_interval`](Self::with_keep_alive_interval), [`with_max_connection_age`](Self::with_max_connection_age) |
 /// | calls in both directions | [`with_calls_to_clients`](Self::with_calls_to_clients) |
-/// | restarts without downtime | [`with_handover_socket`](Self::with_handover_socket), [`with_shared_reset_secret`](Self::with_shared_reset_secret) |
+/// | restarts without downtime | [`with_handover_socket`](Self::with_handover_socket), [`with_shared_reset_secret`](Self::with_shared_reset_secret), [`with_stream_dismissal`](Self::with_stream_dismissal) |
 /// | performance | [`with_io_threads`](Self::with_io_threads), [`with_inline_handlers`](Self::with_inline_handlers), [`with_connection_window_size`](Self::with_connection_window_size), [`with_stream_window_size`](Self::with_stream_window_size), [`with_max_mtu`](Self::with_max_mtu), [`with_congestion_controller`](Self::with_congestion_controller), [`with_busy_polling`](Self::with_busy_polling), [`with_transit_limit`](Self::with_transit_limit), `with_mutual_compression` |
 /// | tests (`simulation`) | `with_simulated_network` |
 ///
@@ -253,6 +255,7 @@ pub struct ServerConfigBuilder {
     inline_handlers: InlineHandlers,
     pub(super) handover_socket: Option<PathBuf>,
     has_shared_reset_secret: bool,
+    dismisses_streams: bool,
     connection: ConnectionDraft,
     pub(super) places: Places,
 }
@@ -465,12 +468,19 @@ impl ServerConfigBuilder {
         ///
         /// After a crash, a new server answers the packets of old connections with a stateless reset, so that their
         /// clients reconnect at once. By default, that works on Linux, if the new server has the same address in the
-        /// same network namespace, and the machine has not rebooted. Otherwise, clients need about a second.
+        /// same network namespace, and the machine has not rebooted. Otherwise, clients need about 3 s.
         ///
         /// With this setting, the first reset also suffices after a reboot, in a new container, and on other systems.
         /// Do not use it for replicas that run at the same time: one packet that reaches the wrong replica would end its
         /// connection.
         pub fn with_shared_reset_secret(is_shared: bool) => has_shared_reset_secret = is_shared;
+
+        /// Sets whether a [shutdown](crate::Server::shutdown) asks resumable streams to leave although no other server
+        /// is ready (default: `false`). It does so within 2 s of the end of the last other call.
+        ///
+        /// Use it for a single server with subscribers, which would delay its successor until the timeout. The streams
+        /// then wait for that successor, even those that would have finished within the timeout.
+        pub fn with_stream_dismissal(enabled: bool) => dismisses_streams = enabled;
     }
 
     /// Sets whether fast handlers start in the task of their connection (default: `true`).
@@ -631,6 +641,7 @@ impl ServerConfigBuilder {
             listeners: self.listeners,
             handover_socket: self.handover_socket,
             has_shared_reset_secret: self.has_shared_reset_secret,
+            dismisses_streams: self.dismisses_streams,
             connection,
         })))
     }

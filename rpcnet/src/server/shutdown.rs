@@ -51,7 +51,8 @@ impl Server {
     ///
     /// Handlers that do not end by themselves, such as subscriptions, can wait for
     /// [`Context::draining`](crate::Context::draining). A resumable stream needs no such end: its client moves it to
-    /// another server. If there is none, it leaves within 2 s of the last other call, and waits for the successor.
+    /// another server. If there is none, it stays until the timeout, unless the server has
+    /// [`with_stream_dismissal`](crate::ServerConfigBuilder::with_stream_dismissal).
     ///
     /// Gateways on the server's [channel](Server::channel) shut down with it.
     ///
@@ -86,7 +87,7 @@ impl Server {
             () = life.stopped(), if !stopped_before => false,
             () = drained => true,
             () = sleep_until(cut_off) => false,
-            never = self.dismiss_resumable_streams() => match never {},
+            never = self.dismiss_resumable_streams(), if self.shared.config.settings().dismisses_streams => match never {},
         };
         let (abandoned_calls, abandoned_connections) = life.abandoned();
         let complete = complete && abandoned_calls == 0;

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
-use rpcnet::{Client, Server, ShutdownOutcome, Streaming, stream};
+use rpcnet::{Client, Server, ServerConfigBuilder, ShutdownOutcome, Streaming, stream};
 use tokio::{
     sync::Notify,
     time::{Instant, sleep},
@@ -62,7 +62,11 @@ const PAUSE: Duration = Duration::from_millis(100);
 const DRAIN: Duration = Duration::from_secs(25);
 
 async fn start() -> (Server, Client) {
-    let server = Server::builder(development().build().expect("valid")).service(FeedServer::new(()));
+    start_with(development().with_stream_dismissal(true)).await
+}
+
+async fn start_with(config: ServerConfigBuilder) -> (Server, Client) {
+    let server = Server::builder(config.build().expect("valid")).service(FeedServer::new(()));
     let server = server.start().await.expect("a server");
     let client = raw_client(&server).await;
     (server, client)
@@ -87,6 +91,18 @@ fn resumable_streams_leave_a_draining_server_and_continue_at_its_successor() {
         let _successor = Server::builder(config).service(FeedServer::new(())).start().await.expect("a server");
         assert_eq!(numbers.await.expect("no panic").expect("all numbers"), Vec::from_iter(0..80));
         assert!(!quiet.is_finished());
+    });
+}
+
+#[test]
+fn by_default_a_resumable_stream_completes_without_a_successor() {
+    network::run(async {
+        let (server, channel) = start_with(development()).await;
+        let client = FeedClient::new(channel).with_timeout(DRAIN / 2);
+        let numbers = client.numbers(0, 40).await.expect("a stream").try_collect::<Vec<_>>();
+        let (outcome, numbers) = tokio::join!(server.shutdown(DRAIN), tokio::time::timeout(DRAIN, numbers));
+        assert_eq!(outcome, ShutdownOutcome::Complete);
+        assert_eq!(numbers.expect("an end").expect("all numbers"), Vec::from_iter(0..40));
     });
 }
 
@@ -178,7 +194,7 @@ fn stream_of_a_handler_stays_while_its_own_server_drains() {
 #[cfg(feature = "tcp")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stream_stays_on_a_byte_stream_of_the_application() {
-    let config = rpcnet::ServerConfig::without_tls().build().expect("valid");
+    let config = rpcnet::ServerConfig::without_tls().with_stream_dismissal(true).build().expect("valid");
     let server = Arc::new(Server::builder(config).service(FeedServer::new(())).start().await.expect("a server"));
     let served = Arc::clone(&server);
     let target = rpcnet::Target::from_streams("pipe", move || {

@@ -214,7 +214,6 @@ class Connection:
         limit = self.config.timeout if timeout is None else timeout
         self.attempts = {attempt for attempt in self.attempts if attempt.can_complete(closer)}
         self.session.go_away(limit)
-        self.session.dismiss_resumable_streams()
         await wait(self._idle(), limit)
         self.session.stop()
         if timeout is None:

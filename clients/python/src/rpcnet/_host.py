@@ -3,7 +3,7 @@
 import asyncio
 import logging
 from collections.abc import Callable, Iterable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ._batching import batch_size_of, submitter_of
 from ._budget import Budget
@@ -14,9 +14,6 @@ from ._order import Estimate
 from ._places import place_of
 from ._slots import Pool
 from ._stuck import AbandonedWork
-
-if TYPE_CHECKING:
-    from ._serving import Session
 
 log = logging.getLogger("rpcnet")
 # A key is a name or a tuple of names. Key types are invariant, so that union would refuse a `dict[str, int]`.
@@ -54,7 +51,6 @@ class Host:
         self.handlers: dict[int, Handler] = {}
         self.interceptors: list[WorkerInterceptor] = []
         self.pools: list[Pool] = []
-        self.sessions: set[Session] = set()
         self.unanswered = 0
         self.budget = Budget(config)
         self.abandoned = AbandonedWork(stuck_after)

@@ -270,10 +270,6 @@ class Incoming:
         else:
             slot.record_returned()
 
-    @property
-    def is_resumable(self) -> bool:
-        return self._handler is not None and self._handler.method.resume is not None
-
     def _end(self) -> None:
         if self._slot:
             self._record_duration(self._slot)

@@ -29,8 +29,6 @@ _LANES_MAX = 16
 _LANE_FRAMES = (wire.REQUEST, wire.CANCEL, wire.MARK, wire.FINISHED)
 # A director uses only a quarter of the announced calls, and keeps the others for callbacks.
 _CALLS_PER_SLOT = 4
-# The time in which a resumable stream may finish during a shutdown.
-_TIME_TO_FINISH = 2
 
 
 class Session:
@@ -57,9 +55,6 @@ class Session:
         self._sending_lanes: set[Stream] = set()
         self._wants_load = False
         self._control: Stream | None = None
-        self._dismissal: asyncio.TimerHandle | None = None
-        host.sessions.add(self)
-        mux.on_close.append(lambda _: host.sessions.discard(self))
         mux.on_close.append(lambda _: self.stop())
         mux.on_close.append(lambda _: self._alarm.cancel())
 
@@ -74,18 +69,6 @@ class Session:
         time_left_ms = 0 if timeout is None else int(min(timeout * 1000 + 1, wire.U32_MAX))
         self._control.write(frame(wire.GO_AWAY, wire.U32.pack(time_left_ms)))
         self.mux.loop.call_later(_GRACE + 2 * self.mux.liveness.round_trip, self.stop, False)
-
-    def dismiss_resumable_streams(self) -> None:
-        """From now on, asks the server to leave whenever only resumable streams are in flight on all connections."""
-
-        def check() -> None:
-            if not self._control or self.mux.error:
-                return
-            if all(call.is_resumable for session in self.host.sessions for call in session.calls):
-                self._control.write(frame(wire.LEAVE))
-            self._dismissal = self.mux.loop.call_later(_TIME_TO_FINISH, check)
-
-        self._dismissal = self._dismissal or self.mux.loop.call_later(_TIME_TO_FINISH, check)
 
     def stop(self, cancels_calls: bool = True) -> None:
         """Refuses further calls."""

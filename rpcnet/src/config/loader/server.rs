@@ -69,6 +69,7 @@ section! { "server", ServerConfig, ServerConfigBuilder, [
     ("inline_handlers", |builder, value| Ok(builder.with_inline_handlers(value.parse()?))),
     ("handover_socket", |builder, value| Ok(builder.with_handover_socket(value.literal_path()?))),
     ("shared_reset_secret", |builder, value| Ok(builder.with_shared_reset_secret(value.parse()?))),
+    ("stream_dismissal", |builder, value| Ok(builder.with_stream_dismissal(value.parse()?))),
     ("handshake_timeout", |builder, value| Ok(builder.with_handshake_timeout(value.duration()?))),
     ("stuck_after", |builder, value| Ok(builder.with_stuck_after(value.duration()?))),
     ("stall_timeout", |builder, value| Ok(builder.with_stall_timeout(value.duration()?))),

@@ -86,19 +86,15 @@ fn leaves_a_draining_worker_without_a_pause_or_a_retry_budget() {
 }
 
 #[test]
-fn leaves_the_last_worker_soon_after_its_shutdown_begins() {
+fn stays_at_a_draining_worker_until_another_one_exists() {
     workers(2).run(async |cluster| {
         cluster.kill("b").await;
         let mut tokens = TokensClient::new(channel(&cluster, 1).await).count(None, 0).await?;
         expect(&mut tokens, 0..10).await;
         cluster.drain("a").await;
-        assert_eq!(expect(&mut tokens, 10..100).await, "a");
-        let restart = async {
-            tokio::time::sleep(Duration::from_secs(10)).await;
-            cluster.restart("b").await;
-        };
-        // These tokens take two seconds, which `a` would have had before the restart.
-        assert_eq!(tokio::join!(expect(&mut tokens, 100..300), restart).0, "b");
+        assert_eq!(expect(&mut tokens, 10..300).await, "a");
+        cluster.restart("b").await;
+        assert_eq!(expect(&mut tokens, 300..600).await, "b");
         Ok(())
     });
 }
