@@ -51,7 +51,7 @@ mod tests {
         warning(&limits, &config.settings().connection, limit_mib * MIB)
     }
 
-    #[cfg(target_os = "linux")]
+    #[cfg(linux)]
     #[test]
     fn configuration_has_the_memory_of_the_machine() {
         let config = ServerConfig::development().build().expect("valid");

@@ -74,6 +74,7 @@ async fn handlers_see_the_client_that_a_trusted_balancer_names() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(macos, ignore = "needs more than the 256 open files of macOS")]
 async fn clients_of_one_balancer_have_limits_of_their_own() {
     let server = serve(behind("127.0.0.0/8").with_max_connections(100)).await;
     let mut clients = Vec::new();

@@ -228,8 +228,8 @@ async fn burst_of_handlers_that_wait_and_then_compute_completes() {
     serve(development().__with_forced_inline_handlers(), (), compute).await.call_at_once(100).await;
 }
 
-/// `testing/portable` runs this without `/proc`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(linux), ignore = "needs idle cores without /proc; testing/portable runs it alone")]
 async fn handlers_that_compute_do_not_count_as_blocked() {
     const CALLS: usize = 60;
     const COMPUTATION: Duration = Duration::from_millis(20);

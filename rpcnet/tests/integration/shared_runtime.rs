@@ -84,7 +84,7 @@ fn call_many(client: &Client, method: &'static str, count: usize, calls: &mut Jo
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(target_os = "linux"), ignore = "only Linux tells which threads compute")]
+#[cfg_attr(not(linux), ignore = "only Linux tells which threads compute")]
 async fn server_answers_while_handlers_compute_on_all_workers() {
     const WORKERS: usize = 2;
     // More than an address may have in the queue of the runtime.
@@ -143,7 +143,7 @@ async fn started_handler_continues_while_its_method_computes_on_all_workers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(target_os = "linux"), ignore = "only Linux tells which threads compute")]
+#[cfg_attr(not(linux), ignore = "only Linux tells which threads compute")]
 async fn scheduling_delay_includes_the_wait_for_computing_handlers() {
     const COMPUTING: Duration = Duration::from_millis(200);
     let application = Application::with_workers(1);
@@ -163,7 +163,7 @@ async fn scheduling_delay_includes_the_wait_for_computing_handlers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(target_os = "linux"), ignore = "only Linux tells which threads compute")]
+#[cfg_attr(not(linux), ignore = "only Linux tells which threads compute")]
 async fn call_that_expires_while_others_compute_never_runs() {
     let application = Application::with_workers(1);
     let barrier = Barrier::new();
@@ -199,7 +199,7 @@ async fn computing_handler_that_cooperates_is_stopped_at_its_deadline() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(target_os = "linux"), ignore = "only Linux tells which threads compute")]
+#[cfg_attr(not(linux), ignore = "only Linux tells which threads compute")]
 async fn calls_that_wait_for_a_thread_do_not_overrun_the_memory_for_responses() {
     const LARGE: usize = 80_000;
     const CALLS: usize = 10;
