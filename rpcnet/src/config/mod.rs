@@ -79,8 +79,10 @@ pub(crate) use limits::CALL_TIMEOUT;
 pub(crate) use listeners::ListenAddr;
 #[cfg(tcp)]
 pub(crate) use listeners::{GivenListener, Listeners};
-#[cfg(all(any(feature = "reflection", feature = "websocket"), not(browser)))]
-pub(crate) use origin::{literal as origin_literal, parse as parse_origin};
+#[cfg(all(feature = "reflection", not(browser)))]
+pub(crate) use origin::literal as origin_literal;
+#[cfg(any(all(feature = "reflection", not(browser)), all(websocket, any(test, feature = "fuzzing"))))]
+pub(crate) use origin::parse as parse_origin;
 #[cfg(websocket)]
 pub(crate) use proxy::Proxy;
 #[cfg(all(websocket, any(test, feature = "fuzzing")))]
