@@ -54,7 +54,11 @@ def run(api: Any, targets: Any, directory: Path) -> Run:
         ("calls.echo(b'')", "client.reconnect()"),
         ("calls.echo(b'')", "client.__enter__()"),
         ("items = calls.items(3, False); next(items)", "next(items)"),
-        ("other = rpcnet.Client(sys.argv[1], config); asyncio.run(asyncio.sleep(0))", "asyncio.run(other.reconnect())"),
+        # Windows cannot create its default loop while the interpreter exits.
+        (
+            "other = rpcnet.Client(sys.argv[1], config); asyncio.run(asyncio.sleep(0))",
+            "asyncio.SelectorEventLoop().run_until_complete(other.reconnect())",
+        ),
     ],
     ids=["connected", "unused", "new_stream", "reconnect", "enter", "open_stream", "asynchronous"],
 )
