@@ -84,7 +84,7 @@ fn call_many(client: &Client, method: &'static str, count: usize, calls: &mut Jo
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(linux), ignore = "only Linux tells which threads compute")]
+#[cfg_attr(not(target_os = "linux"), ignore = "only Linux tells which threads compute")]
 async fn server_answers_while_handlers_compute_on_all_workers() {
     const WORKERS: usize = 2;
     // More than an address may have in the queue of the runtime.
@@ -199,7 +199,7 @@ async fn computing_handler_that_cooperates_is_stopped_at_its_deadline() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(linux), ignore = "only Linux tells which threads compute")]
+#[cfg_attr(not(target_os = "linux"), ignore = "only Linux tells which threads compute")]
 async fn calls_that_wait_for_a_thread_do_not_overrun_the_memory_for_responses() {
     const LARGE: usize = 80_000;
     const CALLS: usize = 10;
