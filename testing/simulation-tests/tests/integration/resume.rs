@@ -16,7 +16,7 @@ use rpcnet::{
 use rpcnet_cluster::{ClusterChannel, ClusterClient, TestCluster};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::tokens::{TokensClient, expect, failure, workers};
+use crate::tokens::{TokensClient, expect, failure, workers, workers_with};
 
 async fn channel(cluster: &TestCluster, workers: usize) -> ClusterChannel {
     let channel = cluster.channel("");
@@ -95,6 +95,24 @@ fn stays_at_a_draining_worker_until_another_one_exists() {
         assert_eq!(expect(&mut tokens, 10..300).await, "a");
         cluster.restart("b").await;
         assert_eq!(expect(&mut tokens, 300..600).await, "b");
+        Ok(())
+    });
+}
+
+#[test]
+fn dismissed_stream_leaves_the_last_worker_and_waits_for_the_next() {
+    workers_with(2, |config| config.with_stream_dismissal(true)).run(async |cluster| {
+        cluster.kill("b").await;
+        let mut tokens = TokensClient::new(channel(&cluster, 1).await).count(None, 0).await?;
+        expect(&mut tokens, 0..10).await;
+        cluster.drain("a").await;
+        assert_eq!(expect(&mut tokens, 10..100).await, "a");
+        let restart = async {
+            sleep(Duration::from_secs(10)).await;
+            cluster.restart("b").await;
+        };
+        // These tokens take two seconds, which `a` would have had before the restart.
+        assert_eq!(tokio::join!(expect(&mut tokens, 100..300), restart).0, "b");
         Ok(())
     });
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rpcnet::{prelude::*, stream};
+use rpcnet::{ServerConfigBuilder, prelude::*, stream};
 use rpcnet_cluster::{ServerBuilderExt, TestCluster, TestClusterBuilder};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
@@ -75,9 +75,13 @@ impl Tokens for MyTokens {
 
 /// Returns a cluster of members named `a`, `b` and so on, whose tokens contain their names.
 pub(crate) fn workers(count: u8) -> TestClusterBuilder {
+    workers_with(count, |config| config)
+}
+
+pub(crate) fn workers_with(count: u8, configure: fn(ServerConfigBuilder) -> ServerConfigBuilder) -> TestClusterBuilder {
     (b'a'..b'a' + count).fold(TestCluster::builder(), |cluster, name| {
-        cluster.with_node(char::from(name), async |node| {
-            let server = Server::builder(node.server_config().build()?);
+        cluster.with_node(char::from(name), async move |node| {
+            let server = Server::builder(configure(node.server_config()).build()?);
             let server = server.service(TokensServer::new(MyTokens(node.name().into())));
             let server = server.enable_cluster(node.cluster_config().build()?).start().await?;
             node.serve(&server).await
