@@ -82,12 +82,13 @@ impl Server {
             self.wait_for_gateways().await;
             self.wait_for_in_flight().await;
         };
+        let dismisses_streams = self.shared.config.settings().dismisses_streams;
         let complete = tokio::select! {
             biased;
             () = life.stopped(), if !stopped_before => false,
             () = drained => true,
             () = sleep_until(cut_off) => false,
-            never = self.dismiss_resumable_streams(), if self.shared.config.settings().dismisses_streams => match never {},
+            never = self.dismiss_resumable_streams(), if dismisses_streams => match never {},
         };
         let (abandoned_calls, abandoned_connections) = life.abandoned();
         let complete = complete && abandoned_calls == 0;
@@ -233,6 +234,6 @@ async fn join(hooks: &mut JoinSet<()>) {
 /// The maximum time for stopping the server, including the time for closing the sockets on a busy machine.
 const STOP_TIME: Duration = STOP_GRACE.saturating_add(STOP_GRACE_MIN);
 
-/// The time in which a resumable stream may finish. It is a small part of the 10 s for which calls wait for a restarting
-/// server.
+/// The time in which a resumable stream may finish. It is a small part of the 10 s for which calls wait for a
+/// restarting server.
 const TIME_TO_FINISH: Duration = Duration::from_secs(2);
