@@ -96,10 +96,11 @@ pub(crate) use target::TEST_HOSTS;
 pub(crate) use target::TargetRoute;
 #[cfg(plugin)]
 pub(crate) use target::{GRACE_ADVICE, ProcessSlot};
+#[cfg(all(test, feature = "development", feature = "metrics"))]
+pub(crate) use testing::until_2100;
 #[cfg(all(test, feature = "development"))]
 pub(crate) use testing::{
     Authority, CertifiedKey, expired, for_clients_only, localhost, marked_as_authority, not_yet_valid, self_signed,
-    until_2100,
 };
 
 use std::time::Duration;
