@@ -53,7 +53,7 @@ pub(crate) enum Unfinished {
     /// A listener, or an accepted connection without a session. Its client cannot return to the backlog, so it must get
     /// the hello and the go-away, after which it connects to the successor.
     Arrival,
-    /// A call of a connection to a method with `resume`. It also counts as a call in flight.
+    /// A call of a connection to a method with `resume` and without `no_cancel`. It also counts as a call in flight.
     ResumableStream,
     /// A gateway that shuts down with the server.
     Gateway,

@@ -479,7 +479,8 @@ impl ServerConfigBuilder {
         /// is ready (default: `false`). It does so within 2 s of the end of the last other call.
         ///
         /// Use it for a single server with subscribers, which would delay its successor until the timeout. The streams
-        /// then wait for that successor, even if they would have finished within the timeout.
+        /// then wait for that successor, even if they would have finished within the timeout. A stream leaves only when
+        /// its caller waits for an item, so one reader that lags behind can make the others wait until the timeout.
         pub fn with_stream_dismissal(enabled: bool) => dismisses_streams = enabled;
     }
 

@@ -51,7 +51,7 @@ pub(crate) struct MethodRoute {
     pub(crate) name: &'static str,
     pub(crate) id: u64,
     pub(crate) cancellable: bool,
-    pub(crate) is_resumable: bool,
+    is_resumable: bool,
     pub(crate) kind: MethodKind,
     /// The timeout in the trait, or zero.
     pub(super) timeout: Duration,
@@ -96,8 +96,9 @@ struct Entry {
 type MakeDispatcher = Box<dyn Fn() -> Box<dyn Dispatch> + Send + Sync>;
 
 impl MethodRoute {
-    /// Returns whether a call can take over the slot of an earlier one, whose handler must stop for that.
-    pub(super) fn has_tickets(&self) -> bool {
+    /// Returns whether a new call can continue a stream, and its old handler stops. Only then does a stream free its
+    /// slot or its server by leaving.
+    pub(crate) fn can_move(&self) -> bool {
         self.is_resumable && self.cancellable
     }
 

@@ -171,7 +171,7 @@ impl Gate {
         let Some(pool) = route.pool.get() else { return call };
         let priority = priority.or_else(|| context.metadata().priority().map(i16::from)).unwrap_or(0);
         let applicant = call.applicant(priority);
-        if !route.has_tickets() {
+        if !route.can_move() {
             let use_slot = if is_checking { SlotUse::later } else { SlotUse::new };
             let slot = use_slot(pool, self.holder, applicant);
             return call.with_slot(slot, None);

@@ -22,6 +22,12 @@ trait Feed {
         })
     }
 
+    /// Like `numbers`, but the handler continues when its caller leaves.
+    #[rpc(resume = from, no_cancel)]
+    async fn kept(&self, from: u32, end: u32) -> impl Stream<Item = u32> {
+        self.numbers(from, end).await
+    }
+
     /// Streams the numbers below [`BURST`] at once.
     #[rpc(resume = from)]
     async fn burst(&self, from: u32) -> impl Stream<Item = u32> {
@@ -114,6 +120,17 @@ fn resumable_stream_that_is_about_to_finish_needs_no_successor() {
         let numbers = client.numbers(0, 3).await.expect("a stream").try_collect::<Vec<_>>();
         let (outcome, numbers) = tokio::join!(server.shutdown(DRAIN), numbers);
         assert_eq!((outcome, numbers.expect("all numbers")), (ShutdownOutcome::Complete, vec![0, 1, 2]));
+    });
+}
+
+#[test]
+fn resumable_stream_stays_if_its_handler_would_continue() {
+    network::run(async {
+        let (server, channel) = start().await;
+        let client = FeedClient::new(channel).with_timeout(DRAIN / 2);
+        let numbers = client.kept(0, 40).await.expect("a stream").try_collect::<Vec<_>>();
+        let (outcome, numbers) = tokio::join!(server.shutdown(DRAIN), numbers);
+        assert_eq!((outcome, numbers.expect("all numbers")), (ShutdownOutcome::Complete, Vec::from_iter(0..40)));
     });
 }
 

@@ -53,7 +53,7 @@ impl<'a> ServedStream<'a> {
         };
         let route = admitted.route;
         let reports_progress = obeys_credit && (route.raw || route.kind == MethodKind::ClientStreaming);
-        let resumable = route.is_resumable.then(|| session.host.accounts.life.begin(Unfinished::ResumableStream));
+        let resumable = route.can_move().then(|| session.host.accounts.life.begin(Unfinished::ResumableStream));
         let kept = (resumable, permit, Arc::clone(&memory));
         let handler = session.gate.start_streaming(admitted, arguments, recipient, kept, |context| open.start(context));
         handler.responses.buffer_beyond_credit(session.carrier.send_buffer_bytes() + 2 * QUEUE_BYTES_MAX);
