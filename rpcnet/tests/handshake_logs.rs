@@ -131,8 +131,13 @@ async fn failed_handshakes_are_logged_once_with_their_cause() {
         lines.expect_one(server, &format!("{step} handshake failed: the client sent the alert")).await;
     }
 
-    let server = start(development().with_cipher_suites([CipherSuite::Aes128Gcm])).await;
+    let server = start(development().with_cipher_suites([CipherSuite::ChaCha20Poly1305])).await;
     let config = ClientConfig::development().with_cipher_suites([CipherSuite::Aes256Gcm]).with_tcp_fallback(false);
     let _attempt = tokio::spawn(Client::connect(server.local_addr(), config.build().expect("valid")));
-    lines.expect_one(server, "QUIC handshake failed: TLS alert HandshakeFailure").await;
+    lines
+        .expect_one(
+            server,
+            "QUIC handshake failed: TLS alert AccessDenied; check that it is an rpcnet client with a common cipher",
+        )
+        .await;
 }

@@ -17,10 +17,12 @@ use crate::{
 use client_auth::ClientVerifier;
 
 mod client_auth;
+mod initial_suite;
 mod verification_error;
 mod verifier;
 
 pub(crate) use client_auth::{ClientCertificate, Rejection, explain_alert};
+pub(crate) use initial_suite::{INITIAL_SUITE, quic_client_tls, quic_server_tls};
 pub(crate) use verification_error::VerificationLog;
 pub(crate) use verifier::ServerCertificate;
 
@@ -39,8 +41,18 @@ pub(crate) fn server_tls_with(
     protocols: &[&[u8]],
     versions: Versions,
 ) -> Result<(Arc<rustls::ServerConfig>, Rejection), ConfigError> {
+    let (tls, rejection) = server_tls_of(config, protocols, versions, &config.settings().connection.cipher_suites)?;
+    Ok((Arc::new(tls), rejection))
+}
+
+fn server_tls_of(
+    config: &ServerConfig,
+    protocols: &[&[u8]],
+    versions: Versions,
+    suites: &[CipherSuite],
+) -> Result<(rustls::ServerConfig, Rejection), ConfigError> {
     let settings = config.settings();
-    let (provider, versions) = provider_for(versions, &settings.connection.cipher_suites);
+    let (provider, versions) = provider_for(versions, suites);
     let rejection = Rejection::default();
     let builder = rustls::ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(versions)
@@ -59,7 +71,7 @@ pub(crate) fn server_tls_with(
     tls.send_tls13_tickets = 0;
     tls.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
     tls.max_early_data_size = 0;
-    Ok((Arc::new(tls), rejection))
+    Ok((tls, rejection))
 }
 
 /// Returns the TLS configuration of a client, and a log that tells why it has rejected certificates. s2n-quic itself
@@ -85,13 +97,22 @@ pub(crate) fn client_tls_with(
     protocol: &[u8],
     versions: Versions,
 ) -> Result<(Arc<rustls::ClientConfig>, VerificationLog), ConfigError> {
+    client_tls_of(config, protocol, versions, &config.settings().connection.cipher_suites)
+}
+
+fn client_tls_of(
+    config: &ClientConfig,
+    protocol: &[u8],
+    versions: Versions,
+    suites: &[CipherSuite],
+) -> Result<(Arc<rustls::ClientConfig>, VerificationLog), ConfigError> {
     let settings = config.settings();
     if settings.transport.is_without_tls {
         return Err(ConfigError::certificate(
             "this target needs TLS, but the client is `without_tls`: use `ClientConfig::builder()` and `with_ca_cert`",
         ));
     }
-    let (provider, versions) = provider_for(versions, &settings.connection.cipher_suites);
+    let (provider, versions) = provider_for(versions, suites);
     let verifier = verifier::ServerVerifier::new(settings);
     let log = verifier.log.clone();
     let mut tls = rustls::ClientConfig::builder_with_provider(provider)
@@ -120,12 +141,15 @@ fn provider_for(
 }
 
 fn provider(suites: &[CipherSuite]) -> Arc<CryptoProvider> {
-    let suite = |suite: &CipherSuite| match suite {
+    Arc::new(CryptoProvider { cipher_suites: suites.iter().map(supported).collect(), ..aws_lc_rs::default_provider() })
+}
+
+fn supported(suite: &CipherSuite) -> rustls::SupportedCipherSuite {
+    match suite {
         CipherSuite::Aes128Gcm => aws_lc_rs::cipher_suite::TLS13_AES_128_GCM_SHA256,
         CipherSuite::Aes256Gcm => aws_lc_rs::cipher_suite::TLS13_AES_256_GCM_SHA384,
         CipherSuite::ChaCha20Poly1305 => aws_lc_rs::cipher_suite::TLS13_CHACHA20_POLY1305_SHA256,
-    };
-    Arc::new(CryptoProvider { cipher_suites: suites.iter().map(suite).collect(), ..aws_lc_rs::default_provider() })
+    }
 }
 
 #[cfg(any(feature = "gateway", feature = "websocket"))]

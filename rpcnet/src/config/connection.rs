@@ -329,6 +329,9 @@ macro_rules! transport_setters {
 
             /// Sets the TLS 1.3 cipher suites, in order of preference (default: AES-128-GCM, AES-256-GCM,
             /// ChaCha20-Poly1305).
+            ///
+            /// Over QUIC, a client also has to offer AES-128-GCM. If it is not in this list and the server chooses it,
+            /// the client closes the connection before the first call, and only TCP can connect.
             pub fn with_cipher_suites(suites: impl IntoIterator<Item = crate::CipherSuite>)
                 => connection.settings.cipher_suites = suites.into_iter().collect();
 

@@ -28,6 +28,8 @@ mod cancel;
 #[cfg(all(feature = "websocket", unix))]
 mod carriers;
 mod certificates;
+#[cfg(feature = "tcp")]
+mod cipher_suites;
 mod client_runtime_shutdown;
 #[cfg(feature = "tcp")]
 mod closed_clients;

@@ -17,8 +17,8 @@ use tokio::{
 
 use super::{
     CLOSE_GRACE, CLOSING_TIME, Connection, Socket,
-    errors::{connection_error, no_socket, refused},
-    events::Recorder,
+    errors::{connection_error, excluded_suite, no_socket, refused},
+    events::{Record, Recorder},
     port_unreachable::port_unreachable_error,
     reachability::unreachable_error,
     reset::{ForeignResets, LastSource},
@@ -30,12 +30,12 @@ use crate::{
     ClientConfig, ErrorKind, Executed, RpcError,
     carrier::{
         Connected,
+        errors::closed,
         flow_control::Windows,
         tls::{self, VerificationLog},
     },
     config::{ClientSettings, check_server_name},
     sys::{self, RECHECK_INTERVAL, spawn_on, wait_closed},
-    wire::ALPN,
 };
 
 /// Connects to a server. Fails at once if the system reports that nothing listens there, or that there is no route.
@@ -69,6 +69,11 @@ pub(crate) async fn connect(to: SocketAddr, server_name: &str, config: &ClientCo
         let reason = endpoint.log.reason(server_name).filter(|_| error.kind() == ErrorKind::Tls);
         reason.map_or(error, |reason| RpcError::new(ErrorKind::Tls, Executed::No, reason))
     })?;
+    if !settings.connection.cipher_suites.contains(&tls::INITIAL_SUITE)
+        && connection.query_event_context(|record: &Record| record.has_initial_suite).map_err(|_| closed())?
+    {
+        return Err(excluded_suite());
+    }
     let handle = endpoint.socket.connections.add(connection.handle());
     let local_port = has_fixed_port.then(|| Arc::clone(&endpoint) as _);
     let closer = SocketCloser { endpoint: Arc::downgrade(&endpoint), socket: endpoint.socket.clone() };
@@ -104,7 +109,7 @@ impl Endpoint {
     /// Opens an endpoint whose task runs on the current runtime.
     fn open(socket: Socket, config: &ClientConfig) -> Result<Arc<Self>, RpcError> {
         let connection = &config.settings().connection;
-        let (tls, log) = tls::client_tls(config, ALPN)?;
+        let (tls, log) = tls::quic_client_tls(config)?;
         let (io, socket, controllers) = socket.open(connection).map_err(no_socket)?;
         let windows = Windows::of_client(connection);
         // Servers open bidirectional streams only for their own calls. Any later connection from a fixed port may

@@ -27,8 +27,8 @@ pub(super) fn connection_error(failure: ConnectionFailure) -> RpcError {
         ConnectionFailure::Application { .. } => lost("this side closed the connection"),
         ConnectionFailure::IdleTimerExpired { .. } => Path::expired_error(),
         ConnectionFailure::MaxHandshakeDurationExceeded { .. } => {
-            // s2n-quic 1.91 sends no error if there is no common protocol or cipher suite, so the client runs into this
-            // timeout.
+            // s2n-quic 1.91 sends no error if it rejects the first packet, as without a common cipher suite, so the
+            // client runs into this timeout.
             lost("handshake timed out; check that it is an rpcnet server of this version, with a common cipher suite")
         }
         ConnectionFailure::Transport { code, .. } if code.as_u64() == TLS_NO_APPLICATION_PROTOCOL => {
@@ -51,6 +51,14 @@ pub(super) fn connection_error(failure: ConnectionFailure) -> RpcError {
         }
         other => lost(format!("the connection failed: {other}")),
     }
+}
+
+/// Returns the error for a server that has chosen a suite which the client offers only because of QUIC. It is not of the
+/// kind `Tls`, which would also end the attempt over TCP.
+pub(super) fn excluded_suite() -> RpcError {
+    let message = "the server chose AES-128-GCM, which `with_cipher_suites` excludes, but which a client must offer over \
+                   QUIC: put one of the client's suites first in the server's list, or connect over TCP";
+    RpcError::new(ErrorKind::Connection, Executed::No, message)
 }
 
 /// The cause of a TLS handshake that has failed for another reason than a certificate.

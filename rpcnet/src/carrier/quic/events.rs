@@ -42,6 +42,8 @@ pub(super) struct Record {
     /// The address from which the peer has made the handshake. Its current address may be forged: see `workarounds`.
     pub(super) addr: Option<SocketAddr>,
     pub(super) certificates: Vec<Vec<u8>>,
+    /// Whether the handshake has ended with the [suite of the first packets](crate::carrier::tls::INITIAL_SUITE).
+    pub(super) has_initial_suite: bool,
     /// The number of bidirectional streams that the peer permits.
     pub(super) streams_max: u64,
     pub(super) path: Arc<Path>,
@@ -103,6 +105,8 @@ impl Subscriber for Recorder {
     }
 
     fn on_tls_exporter_ready(&mut self, record: &mut Record, _: &Meta, ready: &events::TlsExporterReady<'_>) {
+        record.has_initial_suite =
+            matches!(ready.session.cipher_suite(), events::CipherSuite::TLS_AES_128_GCM_SHA256 { .. });
         if self.records_certificates {
             // This fails if the peer has no certificate.
             record.certificates = ready.session.peer_cert_chain_der().unwrap_or_default();

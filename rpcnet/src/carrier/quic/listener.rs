@@ -23,7 +23,6 @@ use crate::{
         tls,
     },
     sys,
-    wire::ALPN,
 };
 
 /// Binds a port exclusively. Returns its address, and a socket for each endpoint.
@@ -51,7 +50,7 @@ impl Listener {
     ) -> Result<Self, RpcError> {
         let server = config.settings();
         let connection = &config.settings().connection;
-        let (tls, rejection) = tls::server_tls(config, &[ALPN])?;
+        let (tls, rejection) = tls::quic_server_tls(config)?;
         let ids = socket.connection_ids();
         let reset_secret = reset::secret(config, socket.local_addr().map_err(no_socket)?);
         // The reports on a socket that is handed over may belong to the next process.

@@ -247,11 +247,11 @@ async fn uses_only_configured_cipher_suites() {
         let config = ServerConfig::builder()
             .with_cert_and_key(certified.certificate.as_str(), certified.key.as_str())
             .with_cipher_suites([suite]);
-        server_tls(&config.build().expect("valid"), &[ALPN]).expect("tls").0
+        quic_server_tls(&config.build().expect("valid")).expect("tls").0
     };
     let client = || {
         let client = trusting(certified.certificate.as_str()).with_cipher_suites([CipherSuite::ChaCha20Poly1305]);
-        client_tls(&client.build().expect("valid"), ALPN).expect("tls").0
+        quic_client_tls(&client.build().expect("valid")).expect("tls").0
     };
     shake_with(server(CipherSuite::ChaCha20Poly1305), client(), "localhost", LONG).await.expect("a suite in common");
     assert!(shake_with(server(CipherSuite::Aes256Gcm), client(), "localhost", SHORT).await.is_err());

@@ -68,6 +68,7 @@
 //! | The verifier's error becomes "invalid certificate" | `carrier/tls/verification_error.rs` | `behaviour::reason_for_a_rejected_certificate_is_lost` |
 //! | A server learns only the alert for a rejected certificate, but in the same poll | `Rejection` in `carrier/tls/client_auth.rs` | `receive`, `poll` in `rustls/session.rs`; `on_tls_handshake_failed` in `transport/space/session_context.rs` |
 //! | An invalid server name panics | `check_server_name` in `config/certificates/names.rs` | `behaviour::invalid_server_name_panics` |
+//! | A session that rustls refuses panics | `carrier/tls/initial_suite.rs` | `new_client_session` in `rustls/client.rs`; `new_server_session` in `rustls/server.rs` |
 //! | Sessions cannot be resumed with rustls | the disabled tickets in `carrier/tls.rs` | `Session`, `poll_impl` in `rustls/session.rs` |
 //! | A client gets no error if its first packet is rejected | the advice for handshake timeouts in `errors.rs` | `handle_initial_packet` in `transport/endpoint/mod.rs`; `handle_initial_packet` in `transport/endpoint/initial.rs` |
 //! | The number of handshakes is reported only for clients without a token | `Slots` in `admission.rs` | `retry_token_dcid`, `connection_allowed` in `transport/endpoint/mod.rs` |
