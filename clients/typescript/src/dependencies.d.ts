@@ -10,6 +10,7 @@ declare module "ws" {
     once(event: "error", listener: (error: object) => void): void;
   }
   export interface UpgradeRequest {
+    onSocket?(socket?: { connecting: boolean; secureConnecting?: boolean }, error?: unknown): void;
     once(event: "socket", listener: (socket: { unref?(): void }) => void): void;
     once(event: "proxyConnect", listener: (response: { statusCode: number }) => void): void;
     end(): void;

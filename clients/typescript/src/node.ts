@@ -98,6 +98,22 @@ async function headersOf({ headers }: ClientOptions): Promise<object> {
   return { "user-agent": USER_AGENT, ...Object.fromEntries(entries) };
 }
 
+/**
+ * Node 26 hangs up if bytes wait on a socket that it assigns to a request, unless the socket is `connecting`. TLS in a
+ * proxy's tunnel is not, so a quick answer to its handshake would fail the request.
+ */
+function permitQuickHandshake(request: UpgradeRequest): void {
+  const assign = request.onSocket?.bind(request);
+  if (!assign) return;
+  request.onSocket = (socket, error) => {
+    if (socket?.secureConnecting && !socket.connecting) {
+      socket.connecting = true;
+      request.once("socket", () => (socket.connecting = false));
+    }
+    assign(socket, error);
+  };
+}
+
 /** Sends the request on a socket that does not keep Node running, which `keepAlive` decides instead. */
 function finishRequest(request: UpgradeRequest): void {
   request.once("socket", (socket) => socket.unref?.());
@@ -122,6 +138,7 @@ async function openSocket(url: string, options: ClientOptions, onBytes: () => vo
     headers,
     finishRequest(request: UpgradeRequest) {
       request.once("proxyConnect", ({ statusCode }) => (tunnelStatus = statusCode));
+      permitQuickHandshake(request);
       finishRequest(request);
     },
     perMessageDeflate: false,
