@@ -33,16 +33,18 @@ fill_once() {
 # Makes the build folder $1 safe for this checkout. Cargo compares only modification times, and tests contain the path
 # of their checkout, so only the dependencies of another checkout's build can stay.
 claim_build_folder() {
-  local checkout fingerprints
+  local checkout lock
   # The inode and its time of birth tell clones at the same path apart.
   checkout="$PWD $(stat --format '%i %w' .git)"
   if has_key "$1/checkout" "$checkout"; then return; fi
   rm -rf "${1:?}"/{checkout,tmp,tests}
   mkdir -p "$1"
   # Clippy and the builds for other systems have folders within this one.
-  find "$1" -maxdepth 4 -name .fingerprint -prune | while read -r fingerprints; do
-    CARGO_TARGET_DIR=${fingerprints%/*/*} cargo clean --workspace --locked --quiet
-    CARGO_TARGET_DIR=${fingerprints%/*/*} cargo clean --workspace --locked --quiet --release
+  find "$1" -maxdepth 4 -name .cargo-lock | while read -r lock; do
+    CARGO_TARGET_DIR=${lock%/*/*} cargo clean --workspace --locked --quiet
+    CARGO_TARGET_DIR=${lock%/*/*} cargo clean --workspace --locked --quiet --release
+    # The older Cargo that builds for other systems has a layout of its own.
+    rm -rf "${lock%/*}/.fingerprint"
   done
   echo "$checkout" >"$1/checkout"
 }

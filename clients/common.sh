@@ -33,16 +33,17 @@ install_typescript() {
   echo '{"private": true, "type": "module"}' >package.json
   rm -rf node_modules/rpcnet
   PATH=$PWD/node_modules/.bin:$PATH
-  "${install[@]}" typescript@6.0.3 esbuild@0.28.2 "$@"
+  "${install[@]}" typescript@7.1.2 esbuild@0.28.2 "$@"
   mkdir "$temporary/package"
   cp -R "$root"/clients/typescript/{src,package.json,tsconfig.json,README.md} "$root"/LICENSE-* "$temporary/package"
   (cd "$temporary/package" && npm pack >log 2>&1 || { cat log && false; })
   "${install[@]}" "$temporary"/package/rpcnet-*.tgz
 }
 
-# Runs cargo for WebAssembly. $WASM_TOOLCHAIN can name another installation of Rust that has this target.
+# Runs cargo for WebAssembly. $WASM_TOOLCHAIN can name another, also older, installation of Rust with this target.
 wasm_cargo() {
-  PATH=${WASM_TOOLCHAIN:+$WASM_TOOLCHAIN/bin:}$PATH cargo "$1" --locked --target wasm32-unknown-unknown "${@:2}"
+  PATH=${WASM_TOOLCHAIN:+$WASM_TOOLCHAIN/bin:}$PATH \
+    cargo "$1" --locked ${WASM_TOOLCHAIN:+--ignore-rust-version} --target wasm32-unknown-unknown "${@:2}"
 }
 
 # Writes the module $1 and its JavaScript into the folder $2, with further options for wasm-bindgen. Installs the version
@@ -57,4 +58,4 @@ bind_wasm() {
 }
 
 # Installs Playwright into the current directory.
-install_playwright() { npm install --silent --no-audit --no-fund --prefer-offline --prefix . playwright-core@1.64.1; }
+install_playwright() { npm install --silent --no-audit --no-fund --prefer-offline --prefix . playwright-core@1.66.1; }

@@ -4,7 +4,7 @@
 #
 # For another program of this workspace, pass --build-arg PACKAGE=NAME.
 
-FROM rust:1.95-slim-bookworm AS build
+FROM rust:1.100-slim-bookworm AS build
 ARG PACKAGE=rpcnet-deploy
 WORKDIR /source
 COPY . .

@@ -88,8 +88,7 @@ fn bucket_of(value: f64) -> usize {
 #[inline]
 fn update(value: &AtomicU64, is_shared: bool, change: impl Fn(u64) -> u64) {
     if is_shared {
-        // This cannot fail, because the closure always returns a value.
-        let _ = value.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |before| Some(change(before)));
+        value.update(Ordering::Relaxed, Ordering::Relaxed, change);
     } else {
         value.store(change(value.load(Ordering::Relaxed)), Ordering::Relaxed);
     }

@@ -2,14 +2,14 @@
 #
 # Docker reads only this folder. If Cargo.toml has a `path` to rpcnet outside of it, first follow README.md.
 
-FROM rust:1.95-slim-bookworm AS skeleton
+FROM rust:1.100-slim-bookworm AS skeleton
 WORKDIR /source
 COPY . .
 # A project without code, which changes only with the dependencies.
 RUN mkdir -p /skeleton/src/bin && cp -a Cargo.* /skeleton && if [ -d vendor ]; then cp -a vendor /skeleton; fi \
     && echo 'fn main() {}' > /skeleton/src/bin/server.rs && touch /skeleton/src/lib.rs
 
-FROM rust:1.95-slim-bookworm AS build
+FROM rust:1.100-slim-bookworm AS build
 WORKDIR /source
 COPY --from=skeleton /skeleton .
 # Docker caches this step, which also creates a missing Cargo.lock. If the manifest needs further files, the next one

@@ -85,17 +85,18 @@ copy_tree_with() {
 copy_build() {
   local file
   export CARGO_TARGET_DIR=$copy/target
-  mkdir -p "$CARGO_TARGET_DIR/debug/deps"
+  mkdir -p "$CARGO_TARGET_DIR"
   (cd "$tree" && cargo build --workspace --bins --test strict_lints --locked --target-dir "$tree_build" \
-    --message-format json-render-diagnostics) | jq -r '.filenames[]?' >"$scratch/artifacts"
-  cp -a --reflink=auto "$tree_build"/debug/{.fingerprint,build} "$CARGO_TARGET_DIR/debug"
-  # Without the tests and the builds with other settings, which are many times larger.
+    --message-format json-render-diagnostics) | jq -r '.filenames[]?, .out_dir // empty' >"$scratch/artifacts"
+  # Each build has the folder debug/build/PACKAGE/HASH. The tests and the builds with other settings are many times
+  # larger, and stay out.
   while read -r file; do
     case $file in
-      "$tree_build"/debug/deps/*) echo "$file" ;;
-      *) find "$tree_build/debug/deps" -samefile "$file" ;;
+      "$tree_build"/debug/build/*) echo "${file#"$tree_build"/}" ;;
+      *) find "$tree_build/debug/build" -maxdepth 4 -samefile "$file" -printf 'debug/build/%P\n' ;;
     esac
-  done <"$scratch/artifacts" | xargs -d '\n' cp -a --reflink=auto -t "$CARGO_TARGET_DIR/debug/deps"
+  done <"$scratch/artifacts" | cut -d / -f 1-4 | sort -u |
+    (cd "$tree_build" && xargs -d '\n' cp -a --parents --reflink=auto -t "$CARGO_TARGET_DIR")
 }
 
 # Creates the workspace $scratch/$1 with the one member `member`, whose files the caller writes. $1 is the hash of a

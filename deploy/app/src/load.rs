@@ -80,7 +80,7 @@ const OFFERS_PER_LOG_LINE: u64 = 100;
 async fn make_calls<C: Channel>(shop: ShopClient<C>, per_second: u32) -> anyhow::Result<()> {
     let mut ticks = interval(Duration::from_secs(1) / per_second.max(1));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-    for item in 0.. {
+    for item in 0..u64::MAX {
         ticks.tick().await;
         let shop = shop.clone();
         tokio::spawn(async move {

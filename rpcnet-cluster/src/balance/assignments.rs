@@ -34,7 +34,7 @@ impl Assignments {
 
     fn update(&self, change: impl Fn(Count) -> Option<Count>) {
         let change = |bits| change(Count::from_bits(bits)).map(Count::to_bits);
-        let _ = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, change);
+        let _ = self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, change);
     }
 }
 

@@ -83,7 +83,7 @@ impl Breaker {
         let probes = self.probes.load(Ordering::Relaxed).saturating_add(1);
         let postpone =
             |due_us| (1..=now.as_micros()).contains(&due_us).then(|| (now + pause_after(probes)).as_micros());
-        let is_claimed = self.probe_at_us.fetch_update(Ordering::Relaxed, Ordering::Relaxed, postpone).is_ok();
+        let is_claimed = self.probe_at_us.try_update(Ordering::Relaxed, Ordering::Relaxed, postpone).is_ok();
         if is_claimed {
             self.probes.store(probes, Ordering::Relaxed);
         }

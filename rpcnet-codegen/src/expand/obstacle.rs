@@ -50,7 +50,7 @@ impl<'a> Obstacles<'a> {
         let mut names =
             Vec::from_iter(self.items.iter().filter(|item| !has_type(context, item)).map(|item| at_attribute(item)));
         names.dedup();
-        quote!(mod __item { #(pub enum #names {})* })
+        quote!(mod __item { #(pub struct #names;)* })
     }
 
     /// Returns an implementation whose bound never holds. `None` if the trait has an item for which nothing can stand.

@@ -105,8 +105,8 @@ impl FromStr for ClusterKey {
         match digits {
             Some(digits) if digits.len() == 2 * KEY_BYTES => {
                 let mut bytes = [0; KEY_BYTES];
-                for (byte, pair) in bytes.iter_mut().zip(digits.chunks_exact(2)) {
-                    *byte = pair[0] << 4 | pair[1];
+                for (byte, [high, low]) in bytes.iter_mut().zip(digits.as_chunks().0) {
+                    *byte = high << 4 | low;
                 }
                 Ok(Self(bytes))
             }

@@ -38,7 +38,7 @@ async fn interceptors_inside_and_outside_run_once_and_in_order() -> Result<(), B
     ];
     for channel in channels {
         let inner = channel.with_attempt_interceptor(record("attempt")).with_interceptor(Some(record("inner")));
-        let inner = AnyChannel::new(inner.with_interceptor(Some(record("absent")).filter(|_| false)));
+        let inner = AnyChannel::new(inner.with_interceptor(false.then(|| record("absent"))));
         let client = NumbersClient::new(AnyChannel::new(inner.with_interceptor(record("outer"))));
         assert_eq!(tokio::spawn(client.one()).await??, 1);
         assert_eq!(client.many().await?.try_collect::<Vec<_>>().await?, [1, 2]);

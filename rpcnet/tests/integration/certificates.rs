@@ -65,7 +65,6 @@ async fn invalid_server_name_is_an_error() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connecting_to_a_server_of_another_protocol_fails_with_advice() {
-    // The server sends no error, so the client has to time out.
     let hasty = || ClientConfig::development().with_connect_timeout(Duration::from_secs(6)).build().expect("valid");
     let tls = s2n_quic::provider::tls::rustls::Server::builder()
         .with_certificate(std::path::Path::new(&file("server.pem")), std::path::Path::new(&file("server-key.pem")))
@@ -80,6 +79,6 @@ async fn connecting_to_a_server_of_another_protocol_fails_with_advice() {
     let error = ProbeClient::connect(addr, hasty()).await.expect_err("another protocol");
     assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::No));
     let text = error.to_string();
-    assert!(text.contains(&addr.to_string()) && text.contains("an rpcnet"), "{text}");
+    assert!(text.contains(&addr.to_string()) && text.contains("may belong to another program"), "{text}");
     ProbeClient::connect(server().await.local_addr(), hasty()).await.expect("a server with rpcnet's protocol responds");
 }

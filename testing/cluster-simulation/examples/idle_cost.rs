@@ -124,7 +124,7 @@ async fn introduce(others: &[Arc<Other>], start: Instant, node: SocketAddr) -> R
 async fn ask(others: Vec<Arc<Other>>, start: Instant, node: SocketAddr) {
     let mut ticks = interval(Duration::from_secs(1) / (WATCHERS + 1));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    for tick in 0.. {
+    for tick in 0..usize::MAX {
         ticks.tick().await;
         let (second, place) = (tick / (WATCHERS as usize + 1), tick % (WATCHERS as usize + 1));
         let index = if place == 0 { second } else { place };

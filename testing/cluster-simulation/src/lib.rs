@@ -22,6 +22,10 @@ mod quantiles;
 pub mod scenarios;
 mod simulation;
 
+// Only the programs use these. A dependency of examples alone cannot be optional.
+#[cfg(feature = "programs")]
+use {comfy_table as _, foca as _, indicatif as _, plotters as _};
+
 pub use self::{
     core::{Core, CoreConfig, node_id},
     fake_member::FakeMember,

@@ -93,7 +93,7 @@ async fn caller(name: &str, ip: &str, config: ClientConfigBuilder) -> Result<()>
     let shards = ClusterClient::new(member, config.build()?).channel("role=shard");
     shards.ready().await?;
     let mut ticks = interval(CALL_INTERVAL);
-    for key in 0.. {
+    for key in 0..u64::MAX {
         ticks.tick().await;
         let pause = if key % LONG_CALL_INTERVAL == 0 { LONG_CALL } else { Duration::ZERO };
         let call = CacheClient::new(channel_for(&shards, key)).get(pause);

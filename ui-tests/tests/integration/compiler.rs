@@ -29,10 +29,14 @@ pub(crate) fn library_flags() -> io::Result<Vec<String>> {
         let (Some(name), Some(file)) = (message["target"]["name"].as_str(), message["filenames"][0].as_str()) else {
             continue;
         };
-        if ["async_trait", "futures", "rpcnet", "serde", "tokio"].contains(&name) && message["executable"].is_null() {
+        if !message["executable"].is_null() || message["target"]["kind"][0] == "custom-build" {
+            continue;
+        }
+        if ["async_trait", "futures", "rpcnet", "serde", "tokio"].contains(&name) {
             flags.push(format!("--extern={name}={file}"));
         }
+        // Cargo builds each library in a folder of its own.
+        flags.extend(Path::new(file).parent().map(|folder| format!("-Ldependency={}", folder.display())));
     }
-    flags.push(format!("-Ldependency={}", Path::new(env!("CARGO_TARGET_TMPDIR")).join("../debug/deps").display()));
     Ok(flags)
 }

@@ -21,7 +21,7 @@ macro_rules! __methods {
         $visibility struct $table;
 
         mod $methods {
-            $($(#[$cfg])* pub(super) enum $method {})*
+            $($(#[$cfg])* pub(super) struct $method;)*
 
             pub(super) const __SERVICE_NAME: $crate::__private::Option<&::core::primitive::str> =
                 $crate::__private::Option::Some($name);

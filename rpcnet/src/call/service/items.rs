@@ -279,7 +279,7 @@ mod tests {
 
     impl ResponseBudget for Polls {
         fn poll_room(&mut self, _: &Backlog, _: &task::Context<'_>) -> Poll<Room> {
-            match self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |polls| polls.checked_sub(1)) {
+            match self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, |polls| polls.checked_sub(1)) {
                 Ok(_) => Poll::Ready(Room::Reserved { batch_bytes: 0 }),
                 Err(_) => Poll::Pending,
             }

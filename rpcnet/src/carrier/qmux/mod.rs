@@ -101,7 +101,7 @@ pub(crate) fn start(socket: Socket, peer: RemoteEnd, role: Role, settings: &Conn
             (true, Windows::of_server(settings), [streams_max, responses_max])
         }
     };
-    let idle_timeout = Some(settings.idle_timeout).filter(|_| !(peer.is_local && settings.has_default_idle_timeout));
+    let idle_timeout = (!(peer.is_local && settings.has_default_idle_timeout)).then_some(settings.idle_timeout);
     let own = Parameters {
         idle_timeout_ms: idle_timeout.map_or(0, |timeout| timeout.as_millis() as u64),
         connection_window: windows.connection,

@@ -211,7 +211,7 @@ impl World {
     }
 
     async fn make_calls(self: &Arc<Self>, client: &FeedClient<impl Channel>, calls: &mut JoinSet<()>) {
-        for number in 0.. {
+        for number in 0..u64::MAX {
             let client = client.clone();
             let world = Arc::clone(self);
             calls.spawn(async move {

@@ -190,7 +190,7 @@ impl Buffers {
         (local_addr, is_server): (SocketAddr, bool),
         on_packet: &mut dyn FnMut(Header<Tuple>, &mut [u8]),
     ) {
-        for (slot, meta) in self.slots.chunks_exact_mut(SLOT_BYTES).zip(&self.metas[..received]) {
+        for (slot, meta) in self.slots.as_chunks_mut::<SLOT_BYTES>().0.iter_mut().zip(&self.metas[..received]) {
             if !can_be_answered(meta) {
                 continue;
             }

@@ -80,7 +80,7 @@ impl Socket {
     /// With `is_direct`, the socket is read regardless of its readiness, which stays unchanged. The watchdog uses this
     /// while the runtime's thread is blocked.
     pub(super) fn receive(&self, buffers: &mut Buffers, slots_max: usize, is_direct: bool) -> (usize, bool) {
-        let mut slots = buffers.slots.chunks_exact_mut(SLOT_BYTES);
+        let mut slots = buffers.slots.as_chunks_mut::<SLOT_BYTES>().0.iter_mut().map(|slot| slot.as_mut_slice());
         let metas = &mut buffers.metas;
         let mut buffers: [_; SLOTS] = std::array::from_fn(|_| IoSliceMut::new(slots.next().unwrap_or_default()));
         let mut received = 0;

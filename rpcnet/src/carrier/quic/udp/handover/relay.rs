@@ -129,7 +129,7 @@ fn encode(header: &Header<Tuple>) -> [u8; HEAD_BYTES] {
         reserved_addresses::reveal((*header.path.remote_address).into()),
         SocketAddr::from(*header.path.local_address),
     ];
-    for (bytes, addr) in head[1..].chunks_exact_mut(ADDR_BYTES).zip(addrs) {
+    for (bytes, addr) in head[1..].as_chunks_mut::<ADDR_BYTES>().0.iter_mut().zip(addrs) {
         let ip = match addr.ip() {
             IpAddr::V4(ip) => ip.to_ipv6_mapped(),
             IpAddr::V6(ip) => ip,
