@@ -59,7 +59,7 @@ fn codecs<T: Serialize + DeserializeOwned + prost::Message + Default>() -> [Code
         },
         Codec {
             name: "postcard",
-            encode: |value, out| Ok(postcard::to_extend(value, std::mem::take(out)).map(|encoded| *out = encoded)?),
+            encode: |value, out| Ok(postcard::to_extend(value, out)?),
             decode: |message| Ok(postcard::from_bytes(message)?),
         },
         Codec { name: "prost", encode: |value, out| Ok(value.encode(out)?), decode: |message| Ok(T::decode(message)?) },

@@ -23,7 +23,7 @@ mod generated {
 }
 use generated::peers::{Echo, EchoClient, EchoServer, Message, Micros, Size};
 
-/// connectrpc 0.9 with its hyper server and a shared HTTP/2 connection, as in its benchmarks.
+/// connectrpc 0.10 with its hyper server and a shared HTTP/2 connection, as in its benchmarks.
 pub(crate) struct Connectrpc;
 
 impl System for Connectrpc {

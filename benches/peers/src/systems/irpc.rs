@@ -18,7 +18,7 @@ use crate::certificates::SERVER_NAME;
 use crate::message::{Items, Message, compute, payload};
 
 /// The requests of the service, with the types of their responses.
-#[rpc_requests(message = Request, no_spans)]
+#[rpc_requests(message = Request)]
 #[derive(Debug, Serialize, Deserialize)]
 enum Protocol {
     #[rpc(tx = oneshot::Sender<Message>)]
@@ -45,7 +45,7 @@ struct Download(u64);
 #[derive(Debug, Serialize, Deserialize)]
 struct ItemsOf(u64);
 
-/// irpc 0.17 over noq 1.
+/// irpc 1 over noq 1.
 pub(crate) struct Irpc;
 
 impl System for Irpc {

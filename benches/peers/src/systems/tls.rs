@@ -59,29 +59,34 @@ pub(super) async fn connect(server: SocketAddr, setup: &Setup) -> Result<ClientS
 
 /// Returns the configuration of a server with the certificate of this run.
 pub(super) fn server(files: &CertificatePaths) -> Result<ServerConfig> {
-    prefer_aes_128();
     let chain = CertificateDer::pem_file_iter(&files.certificate)?.collect::<Result<Vec<_>, _>>()?;
     let key = PrivateKeyDer::from_pem_file(&files.key)?;
-    Ok(ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key)?)
+    let builder = ServerConfig::builder_with_provider(Arc::new(provider())).with_safe_default_protocol_versions()?;
+    Ok(builder.with_no_client_auth().with_single_cert(chain, key)?)
 }
 
 /// Returns the configuration of a client that trusts the CA of this run.
 pub(super) fn client(files: &CertificatePaths) -> Result<ClientConfig> {
-    prefer_aes_128();
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_file_iter(&files.authority)? {
         roots.add(certificate?)?;
     }
-    Ok(ClientConfig::builder().with_root_certificates(roots).with_no_client_auth())
+    let builder = ClientConfig::builder_with_provider(Arc::new(provider())).with_safe_default_protocol_versions()?;
+    Ok(builder.with_root_certificates(roots).with_no_client_auth())
 }
 
-/// Installs a default crypto provider that prefers AES-128-GCM.
+/// Returns a crypto provider that prefers AES-128-GCM.
 ///
 /// By default, rustls prefers AES-256-GCM. QUIC implementations prefer AES-128-GCM, which is faster, so the other
-/// systems use it, too. Both tonic and tokio-rustls use the default provider of the process.
-pub(super) fn prefer_aes_128() {
+/// systems use it, too.
+fn provider() -> CryptoProvider {
     let mut provider = aws_lc_rs::default_provider();
     provider.cipher_suites.sort_by_key(|suite| *suite != aws_lc_rs::cipher_suite::TLS13_AES_128_GCM_SHA256);
+    provider
+}
+
+/// Makes [`provider`] the default of the process, which tonic uses.
+pub(super) fn prefer_aes_128() {
     // Installing the provider fails only if the process already has a default provider.
-    let _ = CryptoProvider::install_default(provider);
+    let _ = CryptoProvider::install_default(provider());
 }
