@@ -1,7 +1,5 @@
 //! Lists of cipher suites without AES-128-GCM, which protects the first packets of QUIC.
 
-use std::time::Duration;
-
 use rpcnet::{
     Carrier,
     CipherSuite::{self, Aes128Gcm, Aes256Gcm, ChaCha20Poly1305},
@@ -37,8 +35,9 @@ async fn ends_with_a_common_suite_connect_over_quic() {
 #[tokio::test]
 async fn server_refuses_a_client_that_has_only_the_excluded_suite() {
     let server = server(&[Aes256Gcm]).await;
-    let config = over_quic(&[Aes128Gcm]).with_connect_timeout(Duration::from_secs(1)).build().expect("valid");
-    Client::connect(server.local_addr(), config).await.expect_err("no common suite");
+    let config = over_quic(&[Aes128Gcm]).build().expect("valid");
+    let error = Client::connect(server.local_addr(), config).await.expect_err("no common suite");
+    assert!(error.to_string().contains("with_cipher_suites"), "{error}");
     Client::connect(server.local_addr(), over_quic(&[Aes256Gcm]).build().expect("valid")).await.expect("it still runs");
 }
 

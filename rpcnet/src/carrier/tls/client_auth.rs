@@ -192,7 +192,7 @@ pub(crate) fn explain_alert(alert: u8) -> Option<&'static str> {
         }
         AlertDescription::AccessDenied => {
             "the server does not permit this client to connect: its `with_allowed_clients` contains none of the names \
-             in the client's certificate"
+             in the client's certificate, or its `with_cipher_suites` none of the client's suites"
         }
         AlertDescription::UnsupportedCertificate => {
             "the client's certificate is not meant for clients: issue one with `extendedKeyUsage=clientAuth`, as \
