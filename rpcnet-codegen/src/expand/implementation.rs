@@ -5,7 +5,7 @@
 use std::collections::HashSet;
 use std::mem;
 
-use proc_macro2::{Ident, TokenStream, TokenTree};
+use proc_macro2::{Ident, Span, TokenStream, TokenTree};
 use quote::{ToTokens, format_ident, quote};
 use syn::visit_mut::VisitMut;
 use syn::{FnArg, ItemImpl, TraitItem, Type, parse_quote};
@@ -135,7 +135,10 @@ pub(super) fn function(
     }
     let cfgs = &method.attributes.cfgs;
     let allows = allows_for_users(&method.attributes);
-    let body = if context.reader == Reader::Editor { quote!(loop {}) } else { body };
+    // `clippy::unused_async_trait_impl` reports a body that awaits nothing. An `allow` would be an error under `forbid`.
+    let is_immediate = signature.asyncness.is_some() && !mentions(&body, &Ident::new("await", Span::call_site()));
+    let wait = is_immediate.then(|| quote!(#[cfg(clippy)] ::core::future::ready(()).await;));
+    let body = if context.reader == Reader::Editor { quote!(loop {}) } else { quote!(#wait #body) };
     let body = if future_output(&signature).is_some() { quote!(async move { #body }) } else { body };
     quote!(#(#cfgs)* #(#allows)* #signature { #body })
 }

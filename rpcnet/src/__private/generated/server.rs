@@ -109,6 +109,9 @@ macro_rules! __server {
             $crate::__describe!($table);
 
             async fn call(self, call: $crate::EncodedCall) -> $crate::Reply {
+                // Without methods, nothing else is awaited, which `clippy::unused_async_trait_impl` reports.
+                #[cfg(clippy)]
+                ::core::future::ready(()).await;
                 $crate::__dispatch!(
                     [$module, $methods, $handler: $service $(+ $shared + ?::core::marker::Sized)?]
                     &*self.handler, call; $([$(#[$cfg])* $method])*
