@@ -1,6 +1,7 @@
 """Lists a crate's API as lines that stay true while it only grows. cargo-public-api writes the signatures."""
 
 import json
+import re
 import subprocess
 import tempfile
 import tomllib
@@ -32,9 +33,15 @@ def lines(crate: Path, documentation: Path) -> Iterator[str]:
         json.dump(document, file)
         file.flush()
         command = ["cargo-public-api", "--omit", "blanket-impls", "--rustdoc-json", file.name]
-        signatures = subprocess.check_output(command, text=True).splitlines()
+        output = subprocess.check_output(command, text=True)
+    signatures = with_released_spelling(output).splitlines()
     # A negative impl promises nothing.
     yield from (line for line in signatures if not (line.startswith("impl") and " !" in line))
+
+
+def with_released_spelling(text: str) -> str:
+    """Writes types as the listings of the releases do. `Infallible` is an alias of `!`, which rustdoc calls `never`."""
+    return re.sub(r"(?<!::)\bnever\b", "Infallible", text).replace("Error + Send + Sync)", "Error + Sync + Send)")
 
 
 def is_internal(item: Item, index: dict[str, Item]) -> bool:
