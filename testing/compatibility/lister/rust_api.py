@@ -41,7 +41,7 @@ def lines(crate: Path, documentation: Path) -> Iterator[str]:
 
 def with_released_spelling(text: str) -> str:
     """Writes types as the listings of the releases do. `Infallible` is an alias of `!`, which rustdoc calls `never`."""
-    return re.sub(r"(?<!::)\bnever\b", "Infallible", text).replace("Error + Send + Sync)", "Error + Sync + Send)")
+    return re.sub(r"(?<!::)\bnever\b", "Infallible", text)
 
 
 def is_internal(item: Item, index: dict[str, Item]) -> bool:
