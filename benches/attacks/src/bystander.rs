@@ -65,7 +65,7 @@ async fn call(server: Target, figures: Arc<Mutex<Figures>>) -> Result<()> {
     let mut ticks = interval(Duration::from_millis(1));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     let (small, large) = (Bytes::from(vec![1; 64]), Bytes::from(vec![2; 64 * 1024]));
-    for tick in 1_u64.. {
+    for tick in 1..u64::MAX {
         ticks.tick().await;
         spawn(&figures, true, echo(client.clone(), small.clone()));
         if tick % 250 == 0 {
