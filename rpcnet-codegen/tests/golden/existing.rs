@@ -120,6 +120,7 @@ where
             .value(result)
     }
     async fn purge(&self) -> Result<(), StoreError> {
+        #[cfg(clippy)] ::core::future::ready(()).await;
         ::rpcnet::__private::Result::Err(
             <::rpcnet::__private::Conversion<
                 ::rpcnet::__private::NoError,
@@ -173,6 +174,7 @@ where
             .value(result)
     }
     async fn purge(&self) -> Result<(), StoreError> {
+        #[cfg(clippy)] ::core::future::ready(()).await;
         ::rpcnet::__private::Result::Err(
             <::rpcnet::__private::Conversion<
                 ::rpcnet::__private::NoError,
