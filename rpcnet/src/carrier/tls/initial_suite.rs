@@ -1,7 +1,7 @@
 //! The TLS settings for QUIC, whose first packets are always protected with AES-128-GCM (RFC 9001, section 5.2).
 //!
-//! Since 0.23.48, rustls refuses a session for QUIC whose suites lack that one, and s2n-quic then panics. So it is added
-//! as the last choice, and a handshake that would end with it is refused.
+//! rustls refuses a session for QUIC whose suites lack that one (servers since 0.23.47, clients since 0.23.48), and
+//! s2n-quic then panics. So it is added as the last choice, and a handshake that would end with it is refused.
 
 use std::sync::Arc;
 
