@@ -3,7 +3,7 @@
 //! | directory | content |
 //! |---|---|
 //! | `pass/` | programs that compile without warnings |
-//! | `fail/` | an invalid program for each rule, with the expected errors; named after the rule's function in `rpcnet-codegen/src/check` |
+//! | `fail/` | an invalid program for each rule, with the expected errors; named after the rule's function in `rpcnet-macros/codegen/src/check` |
 //! | `fixed/` | the corrected version of each program in `fail/` |
 //! | `name_conflicts/` | programs that define an item with the name of a generated one |
 //! | `definitions/` | services whose files from `rpcnet-gen` compile without warnings |

@@ -11,7 +11,9 @@ use std::{
 fn links_and_anchors_exist() -> io::Result<()> {
     let mut pages = markdown_files(&root().join("book/src"))?;
     pages.extend(markdown_files(&root().join("docs"))?);
-    pages.extend(["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"].map(|page| root().join(page)));
+    pages.extend(
+        ["README.md", "CHANGELOG.md", ".github/CONTRIBUTING.md", ".github/SECURITY.md"].map(|page| root().join(page)),
+    );
     pages.extend(["benches", "examples"].map(|folder| root().join(folder).join("README.md")));
     let (mut checked, mut broken) = (0, Vec::new());
     for page in &pages {

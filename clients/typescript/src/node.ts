@@ -20,7 +20,7 @@ import type { UrlSource } from "./url.js";
 
 export * from "./index.js";
 
-const USER_AGENT = "rpcnet/0.2.5 (Node)";
+const USER_AGENT = "rpcnet/0.3.0 (Node)";
 const CLOSE_TIMEOUT = 1000;
 const TLS_CODES = /CERT|SSL|TLS|SIGNATURE|INVALID_(CA|PURPOSE)|PATH_LENGTH|^UNSPECIFIED$/;
 const TEMPORARY_STATUSES = /^(404|408|421|425|429|[5-9]..)$/; // Proxies return these while their server restarts.

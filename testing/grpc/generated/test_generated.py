@@ -32,7 +32,7 @@ prost-build = {{ version = "0.14", default-features = false }}
 prost-types = "0.14"
 rpcnet = {{ path = "{root}/rpcnet" }}
 rpcnet-grpc = {{ path = "{root}/rpcnet-grpc" }}
-rpcnet-protobuf = {{ path = "{root}/rpcnet-protobuf" }}
+rpcnet-protobuf = {{ path = "{root}/rpcnet-grpc/protobuf" }}
 serde = {{ version = "1", features = ["derive"] }}
 serde_json = "1"
 """

@@ -7,7 +7,7 @@ use std::{fs, io};
 fn each_rule_has_a_case_with_its_name() -> io::Result<()> {
     let cases: Vec<String> = files("fail")?.iter().map(|path| stem(path)).collect();
     let mut missing = Vec::new();
-    for file in files("../rpcnet-codegen/src/check")? {
+    for file in files("../rpcnet-macros/codegen/src/check")? {
         let source = fs::read_to_string(&file)?;
         missing.extend(rules(&source).filter(|rule| !cases.contains(rule)));
     }

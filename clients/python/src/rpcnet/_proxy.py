@@ -16,7 +16,7 @@ from ._no_proxy import is_listed
 from ._target import Target
 
 # It has the version of pyproject.toml.
-USER_AGENT = "rpcnet-python/0.2.5"
+USER_AGENT = "rpcnet-python/0.3.0"
 _RESPONSE_BYTES_MAX = 16 << 10
 # With these statuses and those from 500 on, a proxy answers for a server that restarts.
 _TEMPORARY_STATUSES = (404, 408, 421, 425, 429)

@@ -1,7 +1,7 @@
 //! Variants of [`Wire`](super::Wire) that differ only in the error messages for types that cannot be sent.
 //!
 //! rustc prints the message of the trait that a type does not implement. Generated code therefore requires the trait
-//! whose message suits the name of the type or its place in the signature. `rpcnet-codegen/src/expand/advice.rs`
+//! whose message suits the name of the type or its place in the signature. `rpcnet-macros/codegen/src/expand/advice.rs`
 //! selects it.
 
 use super::Payload;

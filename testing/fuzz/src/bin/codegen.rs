@@ -1,7 +1,7 @@
 //! Expands a service, and compares it with its lock file. A zero byte separates the trait from the file.
 #![no_main]
 
-#[path = "../../../../rpcnet-codegen/src/lock/json.rs"]
+#[path = "../../../../rpcnet-macros/codegen/src/lock/json.rs"]
 #[expect(dead_code, reason = "only the comparison reads fields")]
 mod json;
 
