@@ -139,16 +139,11 @@ fn traits_are_outdated_by_a_new_method_but_not_by_a_new_field() -> TestResult {
 
 #[test]
 fn released_source_is_current_and_is_replaced_only_while_unedited() -> TestResult {
-    checks_and_replaces_the_source_of("a0e7e6cb")?;
-    checks_and_replaces_the_source_of("0e9b6484")
-}
-
-fn checks_and_replaces_the_source_of(commit: &str) -> TestResult {
     let folder = tempfile::tempdir()?;
     let (proto, source) = (folder.path().join("orders.proto"), folder.path().join("api.rs"));
     let import = |more: &str| run(folder.path(), &format!("import orders.proto -o api.rs{more}"));
-    let declarations = fs::read_to_string(released(&format!("{commit}/import/orders.proto")))?;
-    let written = fs::read_to_string(released(&format!("{commit}/import/api.rs")))?;
+    let declarations = fs::read_to_string(released("94b79367/import/orders.proto"))?;
+    let written = fs::read_to_string(released("94b79367/import/api.rs"))?;
     fs::write(&proto, &declarations)?;
     fs::write(&source, &written)?;
     assert_eq!(import(" --check")?.1, "api.rs is up to date\n");

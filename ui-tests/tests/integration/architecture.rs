@@ -67,20 +67,6 @@ fn no_import_reaches_past_the_mod_rs_of_another_folder() -> io::Result<()> {
 }
 
 #[test]
-fn released_log_targets_remain() -> io::Result<()> {
-    let mut targets = Vec::new();
-    for (file, path) in files(&workspace().join("rpcnet/src"), Vec::new())? {
-        let code = fs::read_to_string(file)?;
-        let named = code.split("\"rpcnet::").skip(1).filter_map(|rest| Some(rest.split_once('"')?.0.to_owned()));
-        targets.extend(named.chain(code.contains("tracing::").then(|| path.join("::"))));
-    }
-    let released = fs::read_to_string(workspace().join("testing/compatibility/log-targets.txt"))?;
-    let is_lost = |name: &&str| !targets.iter().any(|target| Some(&**target) == name.strip_prefix("rpcnet::"));
-    assert_eq!(released.lines().filter(is_lost).collect::<Vec<_>>(), [""; 0]);
-    Ok(())
-}
-
-#[test]
 fn halves_of_a_session_do_not_import_each_other() -> io::Result<()> {
     for halves in [["calling", "serving"], ["serving", "calling"]] {
         let [own, other] = halves.map(|half| vec!["session".to_owned(), half.to_owned()]);

@@ -3,22 +3,24 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use rpcnet::{prelude::*, stream};
-use rpcnet_grpc::{GrpcGateway, Status};
+use rpcnet_grpc::{GrpcGateway, Message, Status};
 use serde_json::{Value, json};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
 };
 
-use super::imported::{
-    proto,
-    shop::v1::{
-        Order,
-        order::{Line, State},
-        orders_server::{Orders, OrdersClient, OrdersServer},
+use crate::{
+    TestResult,
+    imported::{
+        proto,
+        shop::v1::{
+            Order,
+            order::{Line, State},
+            orders_server::{Orders, OrdersClient, OrdersServer},
+        },
     },
 };
-use crate::TestResult;
 
 struct Shop;
 
@@ -68,6 +70,14 @@ async fn post(gateway: &GrpcGateway, method: &str, format: &str, body: &[u8]) ->
     socket.read_to_end(&mut response).await?;
     let end_of_head = response.windows(4).position(|bytes| bytes == b"\r\n\r\n").ok_or("no response")?;
     Ok(response.split_off(end_of_head + 4))
+}
+
+#[test]
+fn imported_messages_encode_and_decode_as_protobuf() -> TestResult {
+    let (line, bytes) = (Line { sku: "b".into(), amount: 2 }, b"\x0a\x01b\x10\x02".as_slice());
+    assert_eq!(line.encode_to_vec()?, bytes);
+    assert_eq!(Line::decode(bytes)?, line);
+    Ok(())
 }
 
 #[tokio::test]

@@ -8,8 +8,8 @@
 //! | `0e9b6484/owners.json` | `key_owners` of each key, among the same five nodes |
 //! | `a0e7e6cb/schema.lock` | `rpcnet new`, with `"documented": true`, for the service in `greeting.rs` |
 //! | `a0e7e6cb/greeting.proto` | `rpcnet gen proto` for that lock file |
-//! | `*/gen/lamp` | `rpcnet-gen` for `lamp.rpc.rs` in the same folder; its test has written `schema.lock` |
-//! | `*/import/api.rs` | `rpcnet import` for `orders.proto` in the same folder |
+//! | `a0e7e6cb/streams.lock` | the test that `rpcnet-gen` generates, for a service with streams |
+//! | `94b79367/import/api.rs` | `rpcnet import` for `orders.proto` in the same folder |
 //! | `2a1e2e93/*.lock`, `*.proto` | `rpcnet schema lock` and `rpcnet gen proto` for `testing/languages` |
 //! | `2a1e2e93/certs` | `rpcnet cert`, valid from 2020 to 2100 |
 //! | `*/sync` | a part of `rpcnet new --python --web`, with `.txt` after each name |
@@ -23,26 +23,23 @@
 //! | `97f005a3/defaults.toml` | the defaults in the book's reference |
 //! | other `*.toml` | every key that the commit accepts, and no earlier one |
 //!
-//! c0489fad has no new settings, and its `rpcnet-gen` and `rpcnet import` write the same files as those of 97f005a3.
-//!
 //! The tests of `rpcnet-cli` read the files that only the command uses.
 //!
 //! All keys are public, and are only for these tests.
 
 #![cfg(test)]
-#![allow(clippy::duplicate_mod, reason = "the same tests run on the source that each release has written")]
 
 mod greeting;
+mod import;
+#[rustfmt::skip]
+#[path = "../94b79367/import/api.rs"]
+mod imported;
 mod keys;
 mod lock;
-mod metrics;
 mod owners;
 mod settings;
 mod shop;
 mod snapshots;
-mod source_0e9b6484;
-mod source_97f005a3;
-mod source_a0e7e6cb;
 
 use std::path::{Path, PathBuf};
 

@@ -38,14 +38,18 @@ fn later_locks_open_whole() -> TestResult {
 }
 
 #[test]
-fn a_documented_lock_opens_whole() -> TestResult {
-    let text = read(DOCUMENTED_LOCK)?;
-    let [service]: [ServiceDescription; 1] = serde_json::from_str(&text)?;
-    let mut entry = serde_json::to_value(service)?;
-    // These two belong to the file, and not to the description.
-    entry["revision"] = 1.into();
-    entry["documented"] = true.into();
-    assert_eq!([entry], serde_json::from_str::<[Value; 1]>(&text)?);
+fn locks_with_a_revision_open_whole() -> TestResult {
+    for file in [DOCUMENTED_LOCK, "a0e7e6cb/streams.lock"] {
+        let text = read(file)?;
+        let [service]: [ServiceDescription; 1] = serde_json::from_str(&text)?;
+        let mut entry = serde_json::to_value(service)?;
+        // These two belong to the file, and not to the description.
+        entry["revision"] = 1.into();
+        if file == DOCUMENTED_LOCK {
+            entry["documented"] = true.into();
+        }
+        assert_eq!([entry], serde_json::from_str::<[Value; 1]>(&text)?, "{file}");
+    }
     Ok(())
 }
 
