@@ -36,9 +36,8 @@ pub(super) struct Variable {
 }
 
 /// Returns a matcher that sends all hosts to the proxy at `url`.
-#[allow(deprecated, reason = "its successor `build_lossy` is missing before hyper-util 0.1.23")]
 fn matcher_of(url: &str) -> Matcher {
-    Matcher::builder().all(url).build()
+    Matcher::builder().all(url).build_lossy()
 }
 
 /// Adds the default scheme, and percent-encodes the credentials. Returns `None` if their end is unclear.

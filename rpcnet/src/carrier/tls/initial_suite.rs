@@ -1,13 +1,11 @@
 //! The TLS settings for QUIC, whose first packets are always protected with AES-128-GCM (RFC 9001, section 5.2).
 //!
-//! rustls refuses a session for QUIC whose suites lack that one (servers since 0.23.47, clients since 0.23.48), and
-//! s2n-quic then panics. So it is added as the last choice, and a handshake that would end with it is refused.
+//! rustls refuses a session for QUIC whose suites lack that one, and s2n-quic then panics. So it is added as the last
+//! choice, and a handshake that would end with it is refused.
 
 use std::sync::Arc;
 
 use rustls::{
-    pki_types::ServerName,
-    quic,
     server::{ClientHello, ResolvesServerCert},
     sign::CertifiedKey,
 };
@@ -39,21 +37,14 @@ pub(crate) fn quic_client_tls(
     config: &ClientConfig,
 ) -> Result<(Arc<rustls::ClientConfig>, VerificationLog), ConfigError> {
     let suites = &config.settings().connection.cipher_suites;
-    let (tls, log) = client_tls(config, ALPN)?;
-    // With an earlier rustls, the client offers only its own suites, and so reaches servers that prefer AES-128-GCM.
-    if suites.contains(&INITIAL_SUITE) || starts_session(&tls) {
-        return Ok((tls, log));
+    if suites.contains(&INITIAL_SUITE) {
+        return client_tls(config, ALPN);
     }
     client_tls_of(config, ALPN, Versions::Tls13, &with_initial(suites))
 }
 
 fn with_initial(suites: &[CipherSuite]) -> Vec<CipherSuite> {
     [suites, &[INITIAL_SUITE]].concat()
-}
-
-fn starts_session(tls: &Arc<rustls::ClientConfig>) -> bool {
-    let name = ServerName::from(std::net::Ipv4Addr::LOCALHOST);
-    quic::ClientConnection::new(Arc::clone(tls), quic::Version::V1, name, Vec::new()).is_ok()
 }
 
 /// Ends the handshake of a client that offers none of the configured suites. For any other, rustls chooses one of them,

@@ -46,6 +46,7 @@ impl Socket {
     pub(super) fn new(socket: UdpSocket) -> io::Result<Self> {
         let local_addr = socket.local_addr()?;
         let state = UdpSocketState::new((&socket).into())?;
+        sys::disable_receive_times(&socket);
         Self::register(Arc::new(RawSocket {
             system: Arc::new(socket),
             state,
