@@ -84,6 +84,7 @@ impl New {
             let mut text = templates::fill(&template, &name);
             match path {
                 "Cargo.toml" => {
+                    text = templates::with_versions(&text)?;
                     let outputs: String = clients.iter().map(Client::manifest_line).collect();
                     let line_break = if outputs.is_empty() { "" } else { "\n" };
                     text = text.replace("{outputs}", &format!("{line_break}{outputs}"));

@@ -1,6 +1,8 @@
 //! The files of a new project. Some templates are stored under different names, so that Cargo and Git do not use them
 //! in this repository.
 
+use toml::de::{DeTable, DeValue};
+
 use crate::sync::outputs::{Language, Output};
 
 /// A path in the project, and its template.
@@ -96,6 +98,25 @@ pub(super) fn fill(template: &str, name: &str) -> String {
     text.replace("{image}", &image_name(name)).replace("{service}", &service_name(name))
 }
 
+/// Inserts the versions of Rust and of the libraries into the template of `Cargo.toml`. They are in the CLI's own
+/// manifest, where Cargo's tools can update them.
+pub(super) fn with_versions(template: &str) -> Result<String, &'static str> {
+    const DAMAGED: &str = "the CLI was built without the versions for a new project; install it from unchanged source";
+    let manifest = DeTable::parse(include_str!("../../Cargo.toml")).map_err(|_| DAMAGED)?;
+    let manifest = DeValue::Table(manifest.into_inner());
+    let libraries = ["target", "cfg(false)", "dev-dependencies"]
+        .into_iter()
+        .try_fold(&manifest, |table, key| Some(table.get(key)?.get_ref()))
+        .and_then(DeValue::as_table)
+        .ok_or(DAMAGED)?;
+    let mut text = template.replace("{rust-version}", env!("CARGO_PKG_RUST_VERSION"));
+    for (name, library) in libraries {
+        let version = library.get_ref().get("version").and_then(|version| version.get_ref().as_str()).ok_or(DAMAGED)?;
+        text = text.replace(&format!("{{{}}}", name.get_ref()), version);
+    }
+    Ok(text)
+}
+
 /// Returns the name of the project's objects in Kubernetes, which is a DNS label that starts with a letter.
 fn service_name(name: &str) -> String {
     const LABEL_BYTES_MAX: usize = 63;
@@ -127,14 +148,14 @@ const WEB_EDITS: &[(&str, &str, &str)] = &[
     (
         "Cargo.toml",
         "{dependencies}",
-        r#"axum = { version = "0.8", default-features = false, features = ["form", "http1", "tokio"] }
-rand = "0.10"
+        r#"axum = { version = "{axum}", default-features = false, features = ["form", "http1", "tokio"] }
+rand = "{rand}"
 {dependencies}"#,
     ),
     (
         "Cargo.toml",
         "tracing-subscriber",
-        r#"tower-http = { version = "0.6", features = ["fs"] }
+        r#"tower-http = { version = "{tower-http}", features = ["fs"] }
 tracing-subscriber"#,
     ),
     (
@@ -212,6 +233,13 @@ mod tests {
     fn service_name_is_a_dns_label_and_text_in_yaml() {
         assert_eq!(["My_App", "_7up", "on"].map(service_name), ["my-app", "app-7up", "app-on"]);
         assert_eq!(service_name(&format!("{}-b", "a".repeat(62))), "a".repeat(62));
+    }
+
+    #[test]
+    fn every_library_of_the_manifest_gets_a_version() {
+        let (path, template) = RUST[0];
+        let manifest = with_versions(&with_web(path, template)).expect("the versions");
+        assert!(manifest.contains("tower-http = { version = \"") && !manifest.contains("\"{"), "{manifest}");
     }
 
     #[test]
