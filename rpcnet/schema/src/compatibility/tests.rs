@@ -92,6 +92,21 @@ fn field(name: &str, ty: Type) -> Field {
 }
 
 #[test]
+fn zoned_time_of_jiff_may_change_its_name() {
+    let with_text = |name: &str| {
+        let mut service = service::<()>();
+        service.methods[0].arguments = vec![field("value", Type::Text(name.to_owned()))];
+        service
+    };
+    let old = with_text("Zoned");
+    let new = with_text("ZonedDateTime");
+    assert_eq!(old.breaking_changes(&new), [""; 0]);
+    assert_eq!(old.uncertain_changes(&new), [""; 0]);
+    assert_eq!(new.uncertain_changes(&old), [""; 0]);
+    assert_eq!(old.uncertain_changes(&with_text("ZonedDateTime (custom format)")).len(), 1);
+}
+
+#[test]
 fn limits_the_time_and_depth_of_comparisons_with_hostile_descriptions() {
     let named = |name: &str| Type::Named(name.to_owned());
     let newtype = |name: &str| TypeDefinition::Struct(Fields::Newtype(named(name)));

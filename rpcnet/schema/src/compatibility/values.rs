@@ -95,6 +95,7 @@ fn decoding(writer: &Type, reader: &Type) -> Decoding {
     match (writer, reader) {
         (writer, reader) if writer == reader => Decoding::Exact,
         (writer, reader) if is_text(writer) && accepts_any_text(reader) => Decoding::Exact,
+        (writer, reader) if texts::is_zoned(writer) && texts::is_zoned(reader) => Decoding::Exact,
         (Type::Text(from), Type::Text(to)) => match texts::native(writer).zip(texts::native(reader)) {
             // The versions of an address have the same format.
             Some((Native::Ip, Native::Ip)) if to != "IpAddr" => Decoding::ExactOrError,
