@@ -65,7 +65,7 @@ services:
     healthcheck: { disable: true }
 
   prometheus:
-    image: prom/prometheus:v2.55.1
+    image: prom/prometheus:v3.16.0
     restart: unless-stopped
     volumes:
       - ${PROMETHEUS_FOLDER:-./prometheus}:/etc/prometheus:ro
@@ -74,7 +74,7 @@ services:
 
   # Only with `--profile grafana`.
   grafana:
-    image: grafana/grafana:11.6.0
+    image: grafana/grafana:13.4.0
     profiles: [grafana]
     restart: unless-stopped
     volumes:
