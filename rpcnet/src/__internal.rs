@@ -38,6 +38,14 @@ pub mod connection {
         },
         session::{Connection, ConnectionHealth, LoadListener, ResponseFuture, silent_error},
     };
+
+    /// Returns `ClientConfig::development()`, or `None` if the program has turned that feature off.
+    pub fn development_config() -> Option<crate::ClientConfigBuilder> {
+        cfg_select! {
+            feature = "development" => Some(crate::ClientConfig::development()),
+            _ => None,
+        }
+    }
 }
 
 /// A caller's wait for permits and slots.

@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use rpcnet::{Client, ClientConfig, RpcError};
+use rpcnet::{__internal::connection::development_config, Client, ClientConfig, RpcError};
 use tokio::time::{sleep, timeout};
 
 use super::{
@@ -43,16 +43,16 @@ impl BulkError {
 }
 
 impl BulkClient {
-    /// Creates a client. Returns `None` if the node has a cluster key but no client configuration.
+    /// Creates a client. Returns `None` if the node has no client configuration, and can't use the development one.
     pub(crate) fn new(settings: &ClusterSettings, shared: Arc<NodeState>) -> Option<Self> {
         let config = match (&settings.client, &settings.keyring) {
             (Some(config), _) => Some(config.clone()),
             // Without a cluster key, all nodes run on this machine, so the development configuration is sufficient.
             #[cfg(feature = "simulation")]
             (None, None) if crate::environment::is_simulated() => {
-                ClientConfig::development().with_simulated_network().build().ok()
+                development_config()?.with_simulated_network().build().ok()
             }
-            (None, None) => ClientConfig::development().build().ok(),
+            (None, None) => development_config()?.build().ok(),
             (None, Some(_)) => None,
         };
         config.map(|config| Self { config, shared })

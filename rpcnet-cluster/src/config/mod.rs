@@ -316,9 +316,9 @@ impl ClusterConfigBuilder {
     /// Sets the client configuration for connections to the RPC servers of other nodes. The node uses them to fetch
     /// state that is too large for datagrams.
     ///
-    /// By default, a node without a key uses [`ClientConfig::development`](rpcnet::ClientConfig::development), since
-    /// nodes without a key must all be on one machine. A node with a key makes no such connections by default, and uses
-    /// only gossip.
+    /// By default, a node without a key uses `ClientConfig::development()`, since nodes without a key must all be on
+    /// one machine. A node with a key, or without rpcnet's feature `development`, makes no such connections by default,
+    /// and uses only gossip.
     pub fn with_membership_sync_client(mut self, config: rpcnet::ClientConfig) -> Self {
         self.client = Some(config);
         self
