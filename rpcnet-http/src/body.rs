@@ -105,8 +105,7 @@ fn decode(mut bytes: Vec<u8>, headers: &HeaderMap) -> Result<String, Problem> {
     let message = match bytes.first_chunk() {
         _ if is_compressed => "the request is compressed: send it without `Content-Encoding`",
         Some(&GZIP_START) => "the request is compressed with gzip: send the JSON itself",
-        Some([0xff, 0xfe] | [0xfe, 0xff]) => "the request is not UTF-8, but UTF-16: save or encode it as UTF-8",
-        _ => "the request is not UTF-8",
+        _ => "the request is not UTF-8: save or encode it as UTF-8",
     };
     Err(Problem::new(StatusCode::BAD_REQUEST, ErrorKind::Serialization, message))
 }

@@ -107,7 +107,7 @@ pub mod input {
 pub mod timing {
     pub use crate::{
         limits::RateLimiter,
-        sys::{Backoff, Latch, LogLimit, Pause, timeout, timeout_at},
+        sys::{Backoff, LogLimit, Pause, timeout, timeout_at},
     };
 }
 

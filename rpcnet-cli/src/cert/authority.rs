@@ -1,17 +1,19 @@
 //! Creates or loads an authority, and issues certificates.
 
-use std::error::Error;
+use std::{collections::HashSet, error::Error};
 
 use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair,
-    KeyUsagePurpose, PublicKeyData, SanType,
+    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
+    PublicKeyData, SanType,
 };
 use rpcnet::__internal::input::{PemRole, read_pem};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime, pem::PemObject};
 use time::{Duration, OffsetDateTime};
+use x509_parser::{
+    certificate::X509Certificate, oid_registry::OID_X509_EXT_SUBJECT_KEY_IDENTIFIER, parse_x509_certificate,
+};
 
 use super::{
-    fields::Fields,
     files::{Paths, PemPair},
     names::Name,
     role::Role,
@@ -26,7 +28,9 @@ const START_ANEW: &str = "create a new authority in another folder with --dir";
 
 pub(super) struct Authority {
     certificate: CertificateDer<'static>,
-    fields: Fields,
+    expiry: OffsetDateTime,
+    /// Whether the certificate has the extensions that strict verifiers require.
+    is_complete: bool,
     issuer: Issuer<'static, KeyPair>,
 }
 
@@ -59,28 +63,33 @@ impl Authority {
 
     /// Selects the certificate of `key` from PEM text, which has several while an authority is replaced.
     fn new(pem: &[u8], key: KeyPair) -> Result<Self, String> {
-        let parsed = CertificateDer::pem_slice_iter(pem).map_while(Result::ok);
-        let parsed: Vec<_> = parsed.filter_map(|der| Some((Fields::parse(&der)?, der))).collect();
+        let all: Vec<_> = CertificateDer::pem_slice_iter(pem).map_while(Result::ok).collect();
+        let parsed: Vec<_> = all.iter().filter_map(|der| Some((parse_x509_certificate(der).ok()?.1, der))).collect();
         if parsed.is_empty() {
-            return Err(format!("it is not a PEM certificate of version 3; restore it, or {START_ANEW}"));
+            return Err(format!("it is not a PEM certificate; restore it, or {START_ANEW}"));
         }
-        let matching = parsed.into_iter().filter(|(fields, _)| fields.public_key == key.subject_public_key_info());
+        let matching = parsed.iter().filter(|(fields, _)| fields.public_key().raw == key.subject_public_key_info());
         let (fields, certificate) = matching
-            .max_by_key(|(fields, _)| fields.not_after)
+            .max_by_key(|(fields, _)| fields.validity().not_after)
             .ok_or_else(|| format!("`ca-key.pem` does not belong to it; restore its key, or {START_ANEW}"))?;
-        check_usable(&fields)?;
-        let mut params = CertificateParams::default();
-        params.distinguished_name = fields.subject().ok_or(
+        check_usable(fields)?;
+        // rcgen would keep only the last attribute of each kind, and so name another issuer.
+        let mut kinds = HashSet::new();
+        let has_distinct_attributes = fields.subject().iter_attributes().all(|part| kinds.insert(part.attr_type()));
+        let issuer = Issuer::from_ca_cert_der(certificate, key).ok().filter(|_| has_distinct_attributes).ok_or(
             "its subject repeats an attribute or has an unusual encoding; issue with the tool that has created it",
         )?;
-        if let Some(id) = fields.key_id() {
-            params.key_identifier_method = KeyIdMethod::PreSpecified(id);
-        }
-        Ok(Self { certificate, fields, issuer: Issuer::new(params, key) })
+        Ok(Self {
+            certificate: (*certificate).clone(),
+            expiry: fields.validity().not_after.to_datetime(),
+            is_complete: matches!(fields.key_usage(), Ok(Some(_)))
+                && matches!(fields.get_extension_unique(&OID_X509_EXT_SUBJECT_KEY_IDENTIFIER), Ok(Some(_))),
+            issuer,
+        })
     }
 
     pub(super) fn expiry(&self) -> OffsetDateTime {
-        self.fields.not_after
+        self.expiry
     }
 
     /// Returns the ways in which this authority limits its certificates.
@@ -89,7 +98,7 @@ impl Authority {
         if self.expiry() < wanted_expiry {
             warnings.push(format!("the certificates expire early, with their authority on {}", self.expiry().date()));
         }
-        if self.fields.key_usage().is_none() || self.fields.key_id().is_none() {
+        if !self.is_complete {
             warnings.push(format!(
                 "Python 3.13 and later refuse an authority without keyUsage or subjectKeyIdentifier: {START_ANEW}"
             ));
@@ -125,14 +134,16 @@ impl Authority {
     }
 }
 
-fn check_usable(fields: &Fields) -> Result<(), String> {
+fn check_usable(fields: &X509Certificate<'_>) -> Result<(), String> {
     let now = OffsetDateTime::now_utc();
-    if !fields.may_issue() {
+    let (start, expiry) = (fields.validity().not_before.to_datetime(), fields.validity().not_after.to_datetime());
+    let may_sign = fields.key_usage().is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign()));
+    if !(fields.is_ca() && may_sign) {
         Err(format!("it may not issue certificates, because it lacks `CA:TRUE` or `keyCertSign`; {START_ANEW}"))
-    } else if fields.not_after <= now {
-        Err(format!("it expired on {}; check the clock, or {START_ANEW}", fields.not_after.date()))
-    } else if fields.not_before > now {
-        Err(format!("it is not valid before {}; check the clock", fields.not_before))
+    } else if expiry <= now {
+        Err(format!("it expired on {}; check the clock, or {START_ANEW}", expiry.date()))
+    } else if start > now {
+        Err(format!("it is not valid before {start}; check the clock"))
     } else {
         Ok(())
     }

@@ -1,7 +1,6 @@
 //! The command `rpcnet cert`, which creates an authority and certificates.
 
 mod authority;
-mod fields;
 mod files;
 mod names;
 mod report;

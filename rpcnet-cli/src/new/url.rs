@@ -2,29 +2,22 @@
 
 use std::path::{MAIN_SEPARATOR, PathBuf};
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+
 /// Returns the `file://` URL of an absolute path.
 pub(super) fn from_path(path: &str) -> String {
-    let encode = |byte: u8| {
-        let plain = byte.is_ascii_alphanumeric() || b"/-._~:".contains(&byte);
-        if plain { char::from(byte).to_string() } else { format!("%{byte:02X}") }
-    };
-    let path: String = path.replace(MAIN_SEPARATOR, "/").bytes().map(encode).collect();
+    const ENCODED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b':');
+    let path = utf8_percent_encode(&path.replace(MAIN_SEPARATOR, "/"), ENCODED).to_string();
     // On Windows, a path starts with a drive.
     format!("file:///{}", path.strip_prefix('/').unwrap_or(&path))
 }
 
 /// Returns the path of a `file://` URL, or `None` if the URL has another scheme or is invalid.
 pub(super) fn to_path(url: &str) -> Option<PathBuf> {
-    let mut parts = url.strip_prefix("file://")?.split('%');
-    let mut path = parts.next()?.as_bytes().to_vec();
-    for part in parts {
-        let (digits, rest) = part.split_at_checked(2)?;
-        path.push(u8::from_str_radix(digits, 16).ok()?);
-        path.extend(rest.bytes());
-    }
-    let path = String::from_utf8(path).ok()?;
+    let path = percent_decode_str(url.strip_prefix("file://")?).decode_utf8().ok()?;
     let has_drive = cfg!(windows) && matches!(path.as_bytes(), [b'/', _, b':', ..]);
-    Some(if has_drive { &path[1..] } else { &path }.into())
+    Some(if has_drive { &path[1..] } else { &*path }.into())
 }
 
 /// Removes the user name, the password and the query from a URL.
@@ -64,8 +57,13 @@ mod tests {
     }
 
     #[test]
+    fn percent_sign_without_digits_is_kept() {
+        assert_eq!(to_path("file:///a%zz"), Some("/a%zz".into()));
+    }
+
+    #[test]
     fn rejects_invalid_file_urls() {
-        for url in ["https://example.com/a", "file:///a%2", "file:///a%zz", "file:///%FF"] {
+        for url in ["https://example.com/a", "file:///%FF"] {
             assert_eq!(to_path(url), None, "{url}");
         }
     }

@@ -406,7 +406,7 @@ impl Drop for ConnectionManager {
         // No call needs the connections any more: either all channels were dropped and all calls have ended, or the
         // client was closed.
         self.connections.clear();
-        self.shared.ended.set();
+        let _ = self.shared.ended.set(());
     }
 }
 

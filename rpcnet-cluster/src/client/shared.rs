@@ -5,16 +5,14 @@ use std::{sync::Arc, time::Duration};
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use rpcnet::{
-    __internal::{
-        channel::Properties,
-        connection::HedgePermits,
-        queue::Queue,
-        random::RepeatableMap,
-        timing::{Latch, timeout},
-    },
+    __internal::{channel::Properties, connection::HedgePermits, queue::Queue, random::RepeatableMap, timing::timeout},
     ClientConfig,
 };
-use tokio::{sync::Notify, task::AbortHandle, time::Instant};
+use tokio::{
+    sync::{Notify, SetOnce},
+    task::AbortHandle,
+    time::Instant,
+};
 
 use super::{
     builder::Settings,
@@ -56,9 +54,9 @@ pub(super) struct Shared {
     /// Notified when the groups need an update: a group was added, or a worker was found to lack a method.
     pub(super) outdated: Notify,
     /// Set when the client should close.
-    closing: Latch,
+    closing: SetOnce<()>,
     /// Set when the connection manager has ended.
-    pub(super) ended: Latch,
+    pub(super) ended: SetOnce<()>,
 }
 
 /// Converts instants to the time used by load balancing.
@@ -92,8 +90,8 @@ impl Shared {
             groups: ArcSwap::default(),
             groups_lock: Mutex::default(),
             outdated: Notify::new(),
-            closing: Latch::default(),
-            ended: Latch::default(),
+            closing: SetOnce::new(),
+            ended: SetOnce::new(),
         }
     }
 
@@ -151,7 +149,7 @@ impl Shared {
         let mut edited: RepeatableMap<_, _> = kept.map(|(filter, group)| (filter.clone(), Arc::clone(group))).collect();
         let resilience = Resilience::new(&self.settings.resilience, super::random());
         let group = Arc::new(Group::new(filter.clone(), resilience, self.queue.for_route(filter.to_string())));
-        if self.closing.is_set() {
+        if self.closing.initialized() {
             group.close();
         }
         edited.insert(filter, Arc::clone(&group));
@@ -167,7 +165,7 @@ impl Shared {
     /// Rejects new calls, and waits until the connection manager has closed all connections. Stops waiting after the
     /// client's timeout plus [`CLOSE_MAX`], in case the manager's runtime is stuck.
     pub(super) async fn close(&self) {
-        self.closing.set();
+        let _ = self.closing.set(());
         self.close_groups();
         let _ = timeout(self.config.timeout() + CLOSE_MAX, self.ended.wait()).await;
     }
@@ -189,7 +187,7 @@ impl Shared {
     /// Runs `update` unless the client is closing, because an update would open the groups again.
     pub(super) fn update_open_groups(&self, update: impl FnOnce()) {
         let _groups_lock = self.groups_lock.lock();
-        if !self.closing.is_set() {
+        if !self.closing.initialized() {
             update();
         }
     }

@@ -311,7 +311,9 @@ fn a_lock_file_in_another_encoding_is_not_ignored() {
     greeting.write("Cargo.toml", "");
     let lock = "\u{feff}[{\"name\": \"Greeting\", \"methods\": [{\"name\": \"removed\"}]}]";
     let utf16 = lock.encode_utf16().flat_map(u16::to_le_bytes).collect();
-    for (bytes, expected) in [(lock.as_bytes().to_vec(), "existing clients call `removed`"), (utf16, "UTF-16")] {
+    for (bytes, expected) in
+        [(lock.as_bytes().to_vec(), "existing clients call `removed`"), (utf16, "save the file as UTF-8")]
+    {
         fs::write(greeting.path("schema.lock"), bytes).expect("a file");
         let error = String::from_utf8(greeting.generate(&[]).stderr).expect("text");
         assert!(error.contains(expected), "{error}");

@@ -1,6 +1,7 @@
 //! Finds and parses `.proto` files, as people and their tools save them.
 
 use std::{
+    borrow::Cow,
     collections::BTreeMap,
     fs,
     io::{self, Read},
@@ -65,19 +66,17 @@ impl FileResolver for Folder {
 
 /// Like `protoc`, accepts any encoding in comments.
 fn parse_bytes(name: &str, bytes: &[u8]) -> Result<File, protox::Error> {
-    if matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [_, 0, _, 0, ..] | [0, _, 0, _, ..]) {
-        return Err(unreadable(name, "it is encoded as UTF-16: save it as UTF-8"));
-    }
-    let file = parse(name, &String::from_utf8_lossy(bytes))?;
-    if str::from_utf8(bytes).is_err() {
+    let text = match String::from_utf8_lossy(bytes) {
+        Cow::Borrowed(text) => return parse(name, text),
+        Cow::Owned(text) => text,
+    };
+    let is_intact = |file: &File| {
         let mut declarations = file.file_descriptor_proto().clone();
         declarations.source_code_info = None;
         let replacement = char::REPLACEMENT_CHARACTER.to_string();
-        if declarations.encode_to_vec().windows(replacement.len()).any(|part| part == replacement.as_bytes()) {
-            return Err(unreadable(name, "one of its strings is not UTF-8: save it as UTF-8"));
-        }
-    }
-    Ok(file)
+        !declarations.encode_to_vec().windows(replacement.len()).any(|part| part == replacement.as_bytes())
+    };
+    parse(name, &text).ok().filter(is_intact).ok_or_else(|| unreadable(name, "it is not UTF-8: save it as UTF-8"))
 }
 
 fn parse(name: &str, text: &str) -> Result<File, protox::Error> {

@@ -92,7 +92,7 @@ async fn byte_order_mark_is_ignored_and_other_forms_of_a_body_are_named() -> Tes
         ("", "\u{feff}{\"entries\":{}}".as_bytes(), 200, "done"),
         ("Content-Encoding: br\r\n", b"\x8b\x00\x80{}\x03", 400, "without `Content-Encoding`"),
         ("", b"\x1f\x8b\x08\x00", 400, "gzip"),
-        ("", b"\xff\xfe{\0}\0", 400, "UTF-16"),
+        ("", b"\xff\xfe{\0}\0", 400, "encode it as UTF-8"),
     ] {
         let (actual, text) = parse(&exchange(gateway.local_addr(), &request("set", headers, body)).await?)?;
         assert!(actual == status && text.contains(part), "{actual} {text}");

@@ -17,13 +17,10 @@ use proc_macro2::{Delimiter, TokenStream, TokenTree};
 pub fn read_text(path: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     File::open(path)?.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
-    let reason = match (str::from_utf8(&bytes), &*bytes) {
+    let reason = match str::from_utf8(&bytes) {
         _ if bytes.len() as u64 > BYTES_MAX => "it is larger than 16 MiB",
-        (_, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, ..] | [_, 0, ..]) => {
-            "it is encoded as UTF-16: save the file as UTF-8"
-        }
-        (Ok(text), _) => return Ok(text.trim_start_matches('\u{feff}').to_owned()),
-        (Err(_), _) => "it is not valid UTF-8: save the file as UTF-8",
+        Ok(text) => return Ok(text.trim_start_matches('\u{feff}').to_owned()),
+        Err(_) => "it is not valid UTF-8: save the file as UTF-8",
     };
     Err(io::Error::new(io::ErrorKind::InvalidData, reason))
 }

@@ -2,7 +2,9 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::{sys::Latch, wire::Pacing};
+use tokio::sync::SetOnce;
+
+use crate::wire::Pacing;
 
 /// The part of a call in a chain of directors.
 #[derive(Clone, Copy, Debug)]
@@ -18,7 +20,7 @@ pub(crate) struct Announcement {
     /// The size of the largest response, if the call has several attempts.
     bytes: AtomicUsize,
     /// Set when the memory is reserved.
-    pub(crate) accepted: Latch,
+    pub(crate) accepted: SetOnce<()>,
 }
 
 impl Announcement {

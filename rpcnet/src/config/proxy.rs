@@ -4,6 +4,7 @@ use std::{fmt, net::IpAddr, sync::Arc};
 
 use hyper::{Uri, header::HeaderValue, http::uri::Authority};
 use hyper_util::client::proxy::matcher::Matcher;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::{bind::is_loopback, no_proxy::Exceptions};
 use crate::{Target, sys::LogLimit};
@@ -48,11 +49,9 @@ fn normalize(url: &str) -> Option<String> {
     if credentials.contains(['/', '?', '#']) {
         return None;
     }
-    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b"%:".contains(&byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    Some(format!("{scheme}://{}@{host}", credentials.bytes().map(encode).collect::<String>()))
+    // The user may have encoded some characters already.
+    const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'%').remove(b':');
+    Some(format!("{scheme}://{}@{host}", utf8_percent_encode(credentials, ENCODED)))
 }
 
 impl Proxy {

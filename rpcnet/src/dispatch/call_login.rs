@@ -6,12 +6,12 @@ use std::{
 };
 
 use futures::{FutureExt, future::BoxFuture};
+use tokio::sync::SetOnce;
 
 use crate::{
     Context, User,
     call::{OWNER, Reply},
     dispatch::authentication::Login,
-    sys::Latch,
     wire::Status,
 };
 
@@ -80,9 +80,9 @@ impl CallLogin {
     fn begin(context: &Context, login: Option<Login>, names_owner: bool) -> Self {
         set_user(context, login.as_ref().and_then(Login::user).unwrap_or_else(User::anonymous), names_owner);
         let Some(login) = login else { return Self::Settled };
-        let ended = Arc::new(Latch::default());
+        let ended = Arc::new(SetOnce::new());
         let setter = Arc::clone(&ended);
-        login.on_end(move || setter.set());
+        login.on_end(move || _ = setter.set(()));
         // A task that has used up its budget must still notice the end.
         Self::Valid(Box::pin(tokio::task::unconstrained(async move {
             tokio::select! {

@@ -73,13 +73,13 @@ impl ResponseMemory {
             self.has_memory_of_start(call.size, cx);
             return;
         };
-        if announcement.accepted.is_set() {
+        if announcement.accepted.initialized() {
             return;
         }
         let bytes = announcement.bytes().min(call.share.limits().message_bytes_max());
         self.0.take_if(|reserved| reserved.reason != Reason::Announced && reserved.memory.bytes() < bytes);
         if self.poll_reserve(call, bytes, Reason::Announced, cx).is_ready() {
-            announcement.accepted.set();
+            let _ = announcement.accepted.set(());
         }
     }
 

@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::{
     runtime::{Builder, Handle, Runtime},
-    sync::{mpsc, oneshot},
+    sync::{SetOnce, mpsc, oneshot},
     task::JoinSet,
     time::sleep,
 };
@@ -22,7 +22,7 @@ use crate::{
     ErrorKind, Executed, RpcError,
     call::Link,
     carrier::{CLOSE_GRACE, Connected, HandshakeAdmission, Ports, QuicListener, QuicSocket},
-    sys::{Latch, spawn_on},
+    sys::spawn_on,
     wire::{CloseCode, DEPTH_DEFAULT},
 };
 
@@ -210,8 +210,8 @@ async fn next(listener: &mut Option<&mut QuicListener>) -> Option<Connected> {
     }
 }
 
-/// A guard that sets the latch of [`Server::stopped`].
-struct SetOnDrop(Arc<Latch>);
+/// A guard that completes [`Server::stopped`].
+struct SetOnDrop(Arc<SetOnce<()>>);
 
 impl SetOnDrop {
     /// Spawns a task whose end [`Server::stopped`] waits for.
@@ -226,7 +226,7 @@ impl SetOnDrop {
 
 impl Drop for SetOnDrop {
     fn drop(&mut self) {
-        self.0.set();
+        let _ = self.0.set(());
     }
 }
 

@@ -86,15 +86,12 @@ pub use websocket::WebSocketService;
 
 use std::{fmt, net::SocketAddr, sync::Arc};
 
-use tokio::{sync::watch, time::Instant};
-
-use crate::{
-    ServerConfig,
-    call::Lifecycle,
-    dispatch::Host,
-    limits::Resource,
-    sys::{Latch, spawn_on},
+use tokio::{
+    sync::{SetOnce, watch},
+    time::Instant,
 };
+
+use crate::{ServerConfig, call::Lifecycle, dispatch::Host, limits::Resource, sys::spawn_on};
 
 /// The state that a server shares with its connections and monitors.
 pub(crate) struct ServerShared {
@@ -105,7 +102,7 @@ pub(crate) struct ServerShared {
     /// Whether another process has taken over the port.
     handed_over: watch::Sender<bool>,
     /// Set when the [`Server`] is dropped.
-    dropped: Arc<Latch>,
+    dropped: Arc<SetOnce<()>>,
     io_runtimes: io::IoRuntimes,
     #[cfg(feature = "tcp")]
     rescuers: crate::sys::PerRuntime<crate::carrier::Rescuer>,
@@ -199,7 +196,7 @@ pub struct Server {
     #[cfg(feature = "websocket")]
     plaintext_websocket_addr: Option<SocketAddr>,
     /// Set when all sockets of the server are closed.
-    stopped: Arc<Latch>,
+    stopped: Arc<SetOnce<()>>,
 }
 
 impl Server {
@@ -232,7 +229,7 @@ impl Server {
     }
 
     #[cfg(feature = "plugin")]
-    pub(crate) fn dropped(&self) -> Arc<Latch> {
+    pub(crate) fn dropped(&self) -> Arc<SetOnce<()>> {
         Arc::clone(&self.shared.dropped)
     }
 
@@ -244,7 +241,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        self.shared.dropped.set();
+        let _ = self.shared.dropped.set(());
         self.shared.life().stop();
         // Removes all hooks. If a hook refers to the shared state that owns it, neither would be freed otherwise.
         let Some(hooks) = self.shared.hooks.take_stop_hooks() else { return };

@@ -31,9 +31,6 @@ pub fn read_text(path: &Path) -> io::Result<String> {
 /// Fails like [`read_text`].
 pub fn text_of(reader: impl Read) -> io::Result<String> {
     let bytes = bounded(reader)?;
-    if is_utf16(&bytes) {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, UTF16));
-    }
     let text = str::from_utf8(&bytes).map_err(|error| {
         let line = 1 + bytes.iter().take(error.valid_up_to()).filter(|byte| **byte == b'\n').count();
         io::Error::new(io::ErrorKind::InvalidData, format!("line {line} is not valid UTF-8: save the file as UTF-8"))
@@ -104,11 +101,6 @@ pub fn secret_file_name(path: &Path) -> String {
     harmless_path(path).map_or_else(|| HIDDEN_PATH.to_owned(), |path| format!("`{}`", path.display()))
 }
 
-/// Returns whether text starts like UTF-16: with its byte order mark, or with an ASCII character.
-pub(crate) fn is_utf16(bytes: &[u8]) -> bool {
-    matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [1..0x80, 0, _, 0, ..] | [0, 1..0x80, 0, _, ..])
-}
-
 fn bounded(reader: impl Read) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     reader.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
@@ -118,7 +110,6 @@ fn bounded(reader: impl Read) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-pub(crate) const UTF16: &str = "it is encoded as UTF-16: save the file as UTF-8";
 const HIDDEN_PATH: &str = "(its path is not shown, because it may be the secret itself)";
 
 /// The maximum size of a file. The limit ends reads from devices such as `/dev/zero`.
@@ -139,9 +130,7 @@ mod tests {
 
     #[test]
     fn errors_name_the_encoding() {
-        for bytes in [&b"\xff\xfe[\0"[..], b"\xfe\xff\0[", b"[\0]\0", b"\0[\0]"] {
-            assert_eq!(error(bytes), UTF16);
-        }
+        assert_eq!(error(b"\xff\xfe[\0"), "line 1 is not valid UTF-8: save the file as UTF-8");
         assert!(error(b"a\nZ\xfcrich").starts_with("line 2 is not valid UTF-8"));
     }
 

@@ -27,7 +27,8 @@ fn encodings_and_line_endings_give_the_same_declarations_or_name_the_cause() -> 
         assert!(rpcnet_protobuf::import(&open(&bytes)?)?.source.contains("pub struct M"));
     }
     fails(open(b"message M { optional string a = 1 [default = 'M\xfcller']; }"), &["a.proto", "not UTF-8"]);
-    fails(open(&TEXT.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()), &["UTF-16"]);
+    let utf16: Vec<_> = format!("\u{feff}{TEXT}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    fails(open(&utf16), &["a.proto", "save it as UTF-8"]);
     fails(open(&b" ".repeat(17 << 20)), &["16 MiB"]);
     fails(open(&b"message M {".repeat(100_000)), &["levels deep"]);
     Ok(())

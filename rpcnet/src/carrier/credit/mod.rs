@@ -20,7 +20,7 @@ use std::{
 
 use bytes::BytesMut;
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, SetOnce};
 
 pub(crate) use pool::WindowPool;
 pub(crate) use read_ahead::ReadAhead;
@@ -28,7 +28,7 @@ pub(crate) use receiver::Receiver;
 
 use crate::{
     call::MessageQueue,
-    sys::{Instant, Latch, sleep_until},
+    sys::{Instant, sleep_until},
     wire::{Grant, Unused},
 };
 
@@ -68,9 +68,9 @@ pub(crate) trait Sender: Send + Sync {
 }
 
 /// The permission for a unary response, which any grant gives.
-impl Sender for Latch {
+impl Sender for SetOnce<()> {
     fn on_grant(&self, _: Grant) {
-        self.set();
+        let _ = self.set(());
     }
 }
 

@@ -184,14 +184,14 @@ async fn error_contains_expiry_date() {
     let authority = Authority::new("Example CA");
     let certified = authority.issue(&config::expired());
     let outcome = shake(unchecked_server(&certified), trusting(authority.certificate()), "localhost").await;
-    check(outcome, &["expired on 2020-02-29 00:00:00 UTC", "renew it"]);
+    check(outcome, &["expired on 2020-02-29T00:00:00Z", "renew it"]);
 }
 
 #[test]
 fn loading_fails_if_all_trusted_certificates_have_expired() {
     let expired = config::self_signed(&config::expired()).certificate;
     let error = trusting(expired.as_str()).build().expect_err("no valid certificate");
-    assert!(error.to_string().contains("expired on 2020-02-29 00:00:00 UTC"), "{error}");
+    assert!(error.to_string().contains("expired on 2020-02-29T00:00:00Z"), "{error}");
     let bundle = format!("{expired}{}", Authority::new("Example CA").certificate());
     trusting(bundle.as_str()).build().expect("one is valid");
 }
@@ -201,7 +201,7 @@ async fn error_contains_start_of_validity() {
     let authority = Authority::new("Example CA");
     let certified = authority.issue(&config::not_yet_valid());
     let outcome = shake(unchecked_server(&certified), trusting(authority.certificate()), "localhost").await;
-    check(outcome, &["not valid before 3000-01-01 00:00:00 UTC", "clock"]);
+    check(outcome, &["not valid before 3000-01-01T00:00:00Z", "clock"]);
 }
 
 #[tokio::test]

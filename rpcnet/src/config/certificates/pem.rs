@@ -98,9 +98,6 @@ impl Pem {
                 "it is PKCS #12 (.p12 or .pfx): convert it with `openssl pkcs12 -in FILE {content} -out FILE.pem`"
             )));
         }
-        if sys::is_utf16(&bytes) {
-            return Err(not_pem(sys::UTF16));
-        }
         let restored = pem_layout::restore(&String::from_utf8_lossy(&bytes)).map_err(|reason| not_pem(&reason))?;
         // Without any section, the caller explains what the file contains instead.
         let bytes = if restored.is_empty() { bytes } else { restored.into_bytes() };

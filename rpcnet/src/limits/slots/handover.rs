@@ -3,6 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
+use tokio::sync::SetOnce;
 
 use super::{
     Holder, Pool, Slot,
@@ -12,7 +13,7 @@ use crate::{
     Context,
     call::{CancelHandle, SLOT_KEPT_FOR, TICKET, TICKET_ONLY, ticket_in},
     limits::waiting::Applicant,
-    sys::{Latch, RepeatableMap, random, spawn, timeout},
+    sys::{RepeatableMap, random, spawn, timeout},
     wire::SlotLookup,
 };
 
@@ -46,18 +47,18 @@ pub(crate) struct StreamCall {
     stream: SlotLookup,
     cancel: CancelHandle,
     /// Set when a later call has taken the slot.
-    superseded: Latch,
+    superseded: SetOnce<()>,
 }
 
 impl StreamCall {
     /// A call keeps the ticket that it brings, so that a stream has the same one at each server.
     pub(crate) fn new(method_id: u64, context: &Context) -> Arc<Self> {
         let stream = SlotLookup { method_id, ticket: ticket_in(context.metadata()).unwrap_or_else(random) };
-        Arc::new(Self { stream, cancel: context.cancel_handle(), superseded: Latch::default() })
+        Arc::new(Self { stream, cancel: context.cancel_handle(), superseded: SetOnce::new() })
     }
 
     pub(crate) fn is_superseded(&self) -> bool {
-        self.superseded.is_set()
+        self.superseded.initialized()
     }
 
     /// Returns the wait for the stream's slot, or else for any. It begins when it is first polled.
@@ -117,7 +118,7 @@ impl StreamCall {
         let mut streams = pool.streams.0.lock();
         let seated = streams.get_mut(&self.stream)?;
         let occupied = seated.slot.upgrade()?;
-        seated.latest.superseded.set();
+        let _ = seated.latest.superseded.set(());
         seated.latest.cancel.cancel();
         seated.latest = Arc::clone(self);
         Some((occupied, Arc::clone(&seated.turn)))

@@ -20,7 +20,7 @@ use futures::channel::mpsc::{UnboundedSender, unbounded};
 use tokio::{
     io::{AsyncRead, AsyncReadExt},
     runtime::Handle,
-    sync::oneshot,
+    sync::{SetOnce, oneshot},
 };
 use tokio_util::io::StreamReader;
 
@@ -28,7 +28,7 @@ use super::{
     DEFAULT_GRACE_PERIOD, EXIT_TIME, GRACE_VARIABLE,
     chunks::{self, DATA_BYTES_MAX},
 };
-use crate::{ErrorKind, Executed, RpcError, Server, config::GRACE_ADVICE, sys::Latch};
+use crate::{ErrorKind, Executed, RpcError, Server, config::GRACE_ADVICE};
 
 impl Server {
     /// Serves the host that has started this program as a [plugin](crate::Target::plugin), until the host closes the
@@ -165,7 +165,7 @@ fn survive_terminal() -> io::Result<impl Sized> {
 fn write_chunks(
     mut server: impl AsyncRead + Unpin,
     mut output: impl Write,
-    server_dropped: &Latch,
+    server_dropped: &SetOnce<()>,
     runtime: &Handle,
 ) -> io::Result<()> {
     let mut write = |data: &[u8]| output.write_all(&chunks::wrap(data)).and_then(|()| output.flush());
@@ -174,7 +174,7 @@ fn write_chunks(
     let mut buffer = vec![0; DATA_BYTES_MAX];
     let mut exit_time = Some(EXIT_TIME);
     while let length @ 1.. = runtime.block_on(server.read(&mut buffer))? {
-        if let Some(time) = exit_time.take_if(|_| server_dropped.is_set()) {
+        if let Some(time) = exit_time.take_if(|_| server_dropped.initialized()) {
             // `main` has probably failed. Its exit status tells the host more than the server's last responses.
             thread::sleep(time);
         }

@@ -4,13 +4,13 @@ use std::{future::pending, sync::Arc};
 
 use bytes::BytesMut;
 use futures::future::OptionFuture;
+use tokio::sync::SetOnce;
 
 use super::{Shared, admission::Pools, lane::Lane};
 use crate::{
     Carrier, RpcError,
     call::Link,
     carrier::{FrameReceiver, SendStream},
-    sys::Latch,
     wire::{Frame, FrameKind, GoAway, Grant, Outlooks, ProtocolError, Unused, read_bytes},
 };
 
@@ -19,7 +19,7 @@ pub(super) async fn write(
     mut control: SendStream,
     shared: Arc<Shared>,
     pools: Option<Arc<Pools>>,
-    dropped: Arc<Latch>,
+    dropped: Arc<SetOnce<()>>,
 ) -> Result<(), RpcError> {
     loop {
         tokio::select! {
@@ -61,7 +61,7 @@ fn apply(Frame { kind, payload }: &Frame, shared: &Shared, pools: Option<&Pools>
         }
         // A byte stream that the application has given may be the only one that it has.
         FrameKind::Leave if Link::carrier(&*shared.carrier) == Carrier::Stream => {}
-        FrameKind::Leave => shared.health.dismissed.set(),
+        FrameKind::Leave => _ = shared.health.dismissed.set(()),
         FrameKind::Credit => shared.credit.grants.on_grant(Grant::read(payload)?),
         FrameKind::Unused => shared.credit.grants.on_unused(Unused::read(payload)?),
         FrameKind::Allowance => shared.credit.grants.set_allowance(read_bytes(*kind, payload)?),

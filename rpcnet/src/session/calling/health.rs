@@ -10,14 +10,13 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, SetOnce, watch};
 
 use super::permits::CallPermits;
 use crate::{
     ErrorKind, Executed, RpcError,
     call::Fate,
     carrier::Path,
-    sys::Latch,
     wire::{Outlook, Outlooks},
 };
 
@@ -38,9 +37,9 @@ pub struct ConnectionHealth {
     tolerance: Mutex<Duration>,
     pub(super) probe_requested: Notify,
     /// Set when the peer asks its resumable streams to leave, and can have a successor.
-    pub(super) dismissed: Latch,
+    pub(super) dismissed: SetOnce<()>,
     /// Set when the carrier is closed.
-    pub(super) ended: Latch,
+    pub(super) ended: SetOnce<()>,
 }
 
 /// Whether the peer answers.
@@ -66,8 +65,8 @@ impl ConnectionHealth {
             is_director: false,
             tolerance: Mutex::new(tolerance),
             probe_requested: Notify::new(),
-            dismissed: Latch::default(),
-            ended: Latch::default(),
+            dismissed: SetOnce::new(),
+            ended: SetOnce::new(),
         }
     }
 

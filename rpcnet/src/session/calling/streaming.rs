@@ -230,11 +230,13 @@ impl StreamHealth for MethodHealth {
     }
 
     fn until_dismissed(&self) -> BoxFuture<'_, ()> {
-        Box::pin(self.health.dismissed.wait())
+        Box::pin(async {
+            self.health.dismissed.wait().await;
+        })
     }
 
     fn has_ended(&self) -> bool {
-        self.health.ended.is_set()
+        self.health.ended.initialized()
     }
 
     fn until_overdue(&self) -> BoxFuture<'_, ()> {

@@ -18,7 +18,10 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tokio::time::{sleep, timeout};
+use tokio::{
+    sync::SetOnce,
+    time::{sleep, timeout},
+};
 
 use super::{Session, response_queue::ResponseQueue};
 use crate::{
@@ -26,7 +29,7 @@ use crate::{
     call::Lifecycle,
     carrier::PING_INTERVAL,
     limits::Resource,
-    sys::{Latch, LogLimit, RepeatableMap},
+    sys::{LogLimit, RepeatableMap},
     wire::{CloseCode, LANES_MAX, ProtocolError},
 };
 
@@ -43,7 +46,7 @@ pub(super) struct Drain {
     /// Whether the lanes must end. No calls are in flight then.
     pub(super) ends_lanes: AtomicBool,
     /// Set when the client should replace this connection, for example because of its age.
-    replaced: Latch,
+    replaced: SetOnce<()>,
 }
 
 /// A guard that registers a lane or a call with its own stream.
@@ -92,12 +95,12 @@ impl Session {
 
     /// Asks the client to use another connection.
     pub(crate) fn send_go_away(&self) {
-        self.drain.replaced.set();
+        let _ = self.drain.replaced.set(());
     }
 
     /// Returns whether the client is asked to use another connection.
     pub(super) fn is_going_away(&self) -> bool {
-        self.drain.replaced.is_set() || self.host.accounts.life.is_draining()
+        self.drain.replaced.initialized() || self.host.accounts.life.is_draining()
     }
 
     /// Waits until the client is asked to use another connection, although this server is not shutting down.
@@ -176,7 +179,7 @@ impl Session {
             () = duplex.confirmed.wait() => CloseCode::Done,
         };
         self.share.is_closing.store(true, Ordering::Relaxed);
-        duplex.served.set();
+        let _ = duplex.served.set(());
         duplex.released.wait().await;
         code
     }

@@ -5,12 +5,13 @@
 
 use std::{convert::Infallible, future::pending};
 
+use tokio::sync::SetOnce;
+
 use super::Session;
 use crate::{
     ErrorKind, RpcError,
     call::{CallerHandle, Unfinished},
     limits::Resource,
-    sys::Latch,
     wire::CloseCode,
 };
 
@@ -20,13 +21,13 @@ pub(crate) struct Duplex {
     /// Whether this end has opened the connection, and so has chosen its peer.
     pub(super) has_dialed: bool,
     /// Set when the peer's hello has arrived.
-    pub(super) greeted: Latch,
+    pub(super) greeted: SetOnce<()>,
     /// Set when the peer has all its responses, and makes no more calls.
-    pub(super) confirmed: Latch,
+    pub(super) confirmed: SetOnce<()>,
     /// Set when this half is done.
-    pub(super) served: Latch,
+    pub(super) served: SetOnce<()>,
     /// Set when this end's calling half is done.
-    pub(super) released: Latch,
+    pub(super) released: SetOnce<()>,
 }
 
 impl Duplex {
@@ -76,7 +77,7 @@ impl Session {
                 life.wait_for(|| !life.has_callers() && accounts.total(Resource::Calls) == 0).await;
             }
             release.await;
-            duplex.released.set();
+            let _ = duplex.released.set(());
             pending().await
         };
         tokio::select! {

@@ -2,17 +2,18 @@
 
 use std::sync::{Arc, Weak};
 
+use tokio::sync::SetOnce;
+
 use super::Session;
 use crate::{
     call::Reply,
     carrier::Subscription,
-    sys::Latch,
     wire::{Flow, ResponseHead},
 };
 
 /// The wait between the head of a response and its message.
 pub(super) struct Pause {
-    granted: Arc<Latch>,
+    granted: Arc<SetOnce<()>>,
     _subscription: Subscription,
 }
 
@@ -30,8 +31,8 @@ impl Session {
         if !is_paced || !self.share.holds_back(bytes) {
             return (head, None);
         }
-        let granted = Arc::<Latch>::default();
-        let sender: Weak<Latch> = Arc::downgrade(&granted);
+        let granted = Arc::new(SetOnce::new());
+        let sender: Weak<SetOnce<()>> = Arc::downgrade(&granted);
         let Some(subscription) = self.credits.subscribe(stream, sender) else { return (head, None) };
         head.fields.flow = Flow::Waiting(u32::try_from(bytes).unwrap_or(u32::MAX));
         (head, Some(Pause { granted, _subscription: subscription }))

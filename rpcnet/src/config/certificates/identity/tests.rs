@@ -134,20 +134,20 @@ fn an_expired_certificate_is_refused_with_its_date() {
     let CertifiedKey { certificate, key } = self_signed(&testing::expired());
     let file = TemporaryFile::new("expired", certificate);
     let path = format!("`{}`", file.0.display());
-    check(&file.0, key, &[&path, "expired on 2020-02-29 00:00:00 UTC", "renew it"]);
+    check(&file.0, key, &[&path, "expired on 2020-02-29T00:00:00Z", "renew it"]);
 }
 
 #[test]
 fn a_certificate_that_is_not_yet_valid_is_refused_with_its_date() {
     let CertifiedKey { certificate, key } = self_signed(&testing::not_yet_valid());
-    check(certificate, key, &["not valid before 3000-01-01 00:00:00 UTC", "clock"]);
+    check(certificate, key, &["not valid before 3000-01-01T00:00:00Z", "clock"]);
 }
 
 #[test]
 fn an_expired_issuer_in_the_chain_is_accepted_with_a_warning() {
     for (params, reason) in [
-        (testing::expired(), "expired on 2020-02-29 00:00:00 UTC"),
-        (testing::not_yet_valid(), "is not valid before 3000-01-01 00:00:00 UTC"),
+        (testing::expired(), "expired on 2020-02-29T00:00:00Z"),
+        (testing::not_yet_valid(), "is not valid before 3000-01-01T00:00:00Z"),
     ] {
         let CertifiedKey { certificate, key } = good();
         let mut issuer = params;
