@@ -35,7 +35,7 @@ jobs:
             /usr/local/cargo/registry
           key: >-
             run-${{ hashFiles('rust-toolchain.toml', '.cargo/config.toml') }}-${{ hashFiles('Cargo.*', '.ci/**',
-            'clients/common.sh', 'clients/*/test', 'testing/compatibility/releases.txt') }}
+            'clients/common.sh', 'clients/*/test', 'testing/compatibility/released.sh') }}
           restore-keys: run-${{ hashFiles('rust-toolchain.toml', '.cargo/config.toml') }}-
       - run: .ci/install
       - run: .ci/run
@@ -82,7 +82,7 @@ jobs:
           path: |
             ~/.cache/rpcnet/releases
             ~/.cache/rpcnet/cargo-public-api
-          key: release-${{ hashFiles('testing/compatibility/api', 'testing/compatibility/releases.txt') }}
+          key: release-${{ hashFiles('testing/compatibility/api', 'testing/compatibility/released.sh') }}
           restore-keys: release-
       - run: .ci/release
       - run: .ci/release --stalest 90

@@ -104,7 +104,6 @@ chapters! {
     reference: "reference.md",
     troubleshooting: "troubleshooting.md",
     reference_clusters: "reference/clusters.md",
-    reference_first_release: "reference/first-release.md",
     reference_gateways: "reference/gateways.md",
     reference_models: "reference/models.md",
     reference_operation: "reference/operation.md",

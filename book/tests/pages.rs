@@ -11,10 +11,9 @@ use std::{
 fn links_and_anchors_exist() -> io::Result<()> {
     let mut pages = markdown_files(&root().join("book/src"))?;
     pages.extend(markdown_files(&root().join("docs"))?);
-    pages.extend(
-        ["README.md", "CHANGELOG.md", ".github/CONTRIBUTING.md", ".github/SECURITY.md"].map(|page| root().join(page)),
-    );
-    pages.extend(["benches", "examples"].map(|folder| root().join(folder).join("README.md")));
+    pages.extend(markdown_files(&root().join(".github"))?);
+    pages.extend(["README.md", "CHANGELOG.md"].map(|page| root().join(page)));
+    pages.extend(["benches", "examples", "testing/compatibility"].map(|folder| root().join(folder).join("README.md")));
     let (mut checked, mut broken) = (0, Vec::new());
     for page in &pages {
         for link in links(&fs::read_to_string(page)?) {
@@ -107,7 +106,9 @@ fn an_excerpt_skips_lines_only_where_it_says_so() {
 #[test]
 fn commands_have_no_comments() -> io::Result<()> {
     let (mut checked, mut faults) = (0, Vec::new());
-    for page in markdown_files(&root())? {
+    let pages = markdown_files(&root())?;
+    assert!(pages.contains(&root().join(".github/CONTRIBUTING.md")), "the pages in .github were not found");
+    for page in pages {
         let text = fs::read_to_string(&page)?;
         for block in blocks(&text) {
             let is_script = ["sh", "bash", "zsh", "shell"].contains(&block.language);
@@ -236,13 +237,15 @@ fn markdown_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
     files(folder, "md")
 }
 
-/// Returns the files with an extension below `folder`, without hidden folders, builds and installed packages.
+/// Returns the files with an extension below `folder`, without builds, installed packages and the hidden folders of
+/// tools.
 fn files(folder: &Path, extension: &str) -> io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
-        if name.starts_with('.') || ["target", "node_modules", "site-packages"].contains(&name.as_str()) {
+        let is_of_a_tool = name.starts_with('.') && name != ".github";
+        if is_of_a_tool || ["target", "node_modules", "site-packages"].contains(&name.as_str()) {
             continue;
         }
         if entry.file_type()?.is_dir() {

@@ -123,10 +123,7 @@ fn replaces_an_earlier_runtime_and_keeps_added_files() -> TestResult {
 #[test]
 fn updates_a_released_project() -> TestResult {
     updates_the_project_of("2a1e2e93")?;
-    updates_the_project_of("a0e7e6cb")?;
-    updates_the_project_of("0e9b6484")?;
-    updates_the_project_of("97f005a3")?;
-    updates_the_project_of("c0489fad")
+    updates_the_project_of("94b79367")
 }
 
 fn updates_the_project_of(commit: &str) -> TestResult {

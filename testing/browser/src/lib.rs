@@ -9,19 +9,19 @@ mod cases;
 #[allow(dead_code, reason = "the server's part is not used")]
 mod changes;
 mod page;
+mod platform;
 #[path = "../../conformance/src/samples.rs"]
 mod samples;
 #[path = "../../conformance/src/service.rs"]
 #[allow(dead_code, reason = "the server's part is not used")]
 mod service;
-mod shim;
 
 use std::{error::Error, net::SocketAddr, panic};
 
 use wasm_bindgen::prelude::*;
 
 use case::Case;
-use shim as carrier;
+use platform as carrier;
 
 type Outcome<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
 

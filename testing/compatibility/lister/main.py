@@ -1,16 +1,17 @@
 """Compares the tree's API with the listings. The script `api` runs this in the root of the repository."""
 
 import argparse
+import json
 import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import python_api
 import rust_api
 
 LISTINGS = Path("testing/compatibility/listing")
-REPLACED = Path("testing/compatibility/replaced.txt")
 SETTINGS = Path("book/src/reference.md")
 # Only the two gateways use this crate.
 INTERNAL_CRATES = {"rpcnet-gateway"}
@@ -29,22 +30,23 @@ def documented_defaults() -> Iterator[str]:
             yield f"{section}: {cells[0]} = {cells[1]}"
 
 
+def published_libraries() -> Iterator[dict[str, Any]]:
+    metadata = subprocess.check_output(["cargo", "metadata", "--no-deps", "--format-version=1"])
+    for package in json.loads(metadata)["packages"]:
+        is_library = any(target["kind"] in (["lib"], ["proc-macro"]) for target in package["targets"])
+        if is_library and package["publish"] != [] and package["name"] not in INTERNAL_CRATES:
+            yield package
+
+
 def current_listings(documentation: Path) -> dict[Path, set[str]]:
     listings = {"defaults": documented_defaults(), "python": python_api.lines(Path("clients/python/src/rpcnet"))}
-    for crate in {file.parts[0] for file in Path().glob("rpcnet*/src/lib.rs")} - INTERNAL_CRATES:
-        listings[crate] = rust_api.lines(Path(crate), documentation)
+    for package in published_libraries():
+        listings[package["name"]] = rust_api.lines(package["name"], Path(package["manifest_path"]), documentation)
     return {LISTINGS / f"{name}.txt": set(lines) for name, lines in listings.items()}
 
 
 def read(file: Path) -> set[str]:
     return set(file.read_text().splitlines()) if file.exists() else set()
-
-
-def ever_listed() -> set[str]:
-    """Returns the lines of all versions of the listings, so that deleting a line hides no loss."""
-    command = ["git", "log", "--patch", "--format=", "--no-color", "--output-indicator-new=>", "--", str(LISTINGS)]
-    history = subprocess.check_output(command, text=True).splitlines()
-    return {line[1:] for line in history if line.startswith(">")}.union(*map(read, LISTINGS.glob("*.txt")))
 
 
 def main() -> None:
@@ -53,19 +55,21 @@ def main() -> None:
     parser.add_argument("--update", action="store_true")
     arguments = parser.parse_args()
 
-    current = current_listings(arguments.documentation)
-    lost = ever_listed().difference(read(REPLACED), *current.values())
-    outdated = {file: lines for file, lines in current.items() if lines != read(file)}
+    # The listing of a removed crate becomes empty.
+    current: dict[Path, set[str]] = {file: set() for file in LISTINGS.glob("*.txt")}
+    current |= current_listings(arguments.documentation)
+    outdated = {file: lines for file, lines in sorted(current.items()) if lines != read(file)}
     for file, lines in outdated.items():
-        sys.stdout.writelines(f"new:  {line}\n" for line in sorted(lines - read(file)))
-    sys.stdout.writelines(f"lost: {line}\n" for line in sorted(lost))
-    if lost:
-        sys.exit(f"error: released API is lost: restore it, or say in {REPLACED} why its users keep working")
+        sys.stdout.writelines(f"- {line}\n" for line in sorted(read(file) - lines))
+        sys.stdout.writelines(f"+ {line}\n" for line in sorted(lines - read(file)))
     if outdated and not arguments.update:
         sys.exit("error: the listings are outdated: run `testing/compatibility/api --update`, and commit them")
     for file, lines in outdated.items():
-        file.write_text("".join(f"{line}\n" for line in sorted(lines)))
-    print(f"the tree has all {sum(map(len, current.values()))} lines of the listings")
+        if lines:
+            file.write_text("".join(f"{line}\n" for line in sorted(lines)))
+        else:
+            file.unlink()
+    print(f"the listings have all {sum(map(len, current.values()))} lines of the tree's API")
 
 
 if __name__ == "__main__":

@@ -1,7 +1,6 @@
-"""Lists a crate's API as lines that stay true while it only grows. cargo-public-api writes the signatures."""
+"""Lists a crate's API with one fact on each line. cargo-public-api writes the signatures."""
 
 import json
-import re
 import subprocess
 import tempfile
 import tomllib
@@ -16,12 +15,12 @@ STANDARD_CRATES = {"alloc", "core", "std"}
 UNSTABLE_TRAITS = {"Freeze", "StructuralPartialEq", "TrivialClone", "UnsafeUnpin"}
 
 
-def lines(crate: Path, documentation: Path) -> Iterator[str]:
-    features = tomllib.loads((crate / "Cargo.toml").read_text()).get("features", {})
+def lines(crate: str, manifest: Path, documentation: Path) -> Iterator[str]:
+    features = tomllib.loads(manifest.read_text()).get("features", {})
     yield from (f"feature {crate}/{name}" for name in features.keys() - INTERNAL_FEATURES)
     yield from (f"default feature {crate}/{name}" for name in features.get("default", []))
 
-    document = json.loads((documentation / f"{crate.name.replace('-', '_')}.json").read_text())
+    document = json.loads((documentation / f"{crate.replace('-', '_')}.json").read_text())
     index: dict[str, Item] = document["index"]
     for item in index.values():
         remove_internal_members(item, index)
@@ -34,18 +33,12 @@ def lines(crate: Path, documentation: Path) -> Iterator[str]:
         file.flush()
         command = ["cargo-public-api", "--omit", "blanket-impls", "--rustdoc-json", file.name]
         output = subprocess.check_output(command, text=True)
-    signatures = with_released_spelling(output).splitlines()
     # A negative impl promises nothing.
-    yield from (line for line in signatures if not (line.startswith("impl") and " !" in line))
-
-
-def with_released_spelling(text: str) -> str:
-    """Writes types as the listings of the releases do. `Infallible` is an alias of `!`, which rustdoc calls `never`."""
-    return re.sub(r"(?<!::)\bnever\b", "Infallible", text)
+    yield from (line for line in output.splitlines() if not (line.startswith("impl") and " !" in line))
 
 
 def is_internal(item: Item, index: dict[str, Item]) -> bool:
-    """Returns whether programs must not use the item. Hidden re-exports and deprecated items are released names."""
+    """Returns whether programs must not use the item. Hidden re-exports and deprecated items are listed."""
     inner = item["inner"]
     if "use" in inner:
         # For the re-export of a macro, rustdoc also lists a private module of the same name.

@@ -6,20 +6,6 @@ use rpcnet::{Server, ServerConfigBuilder, Target};
 
 use crate::Outcome;
 
-#[cfg(not(feature = "carriers"))]
-pub(crate) fn target(server: SocketAddr) -> Outcome<Target> {
-    Ok(server.into())
-}
-
-#[cfg(not(feature = "carriers"))]
-pub(crate) async fn start<F: Future<Output = Outcome<Server>>>(
-    config: ServerConfigBuilder,
-    start: impl FnOnce(ServerConfigBuilder) -> F,
-) -> Outcome<Arc<Server>> {
-    start(config).await.map(Arc::new)
-}
-
-#[cfg(feature = "carriers")]
 pub(crate) fn target(server: SocketAddr) -> Outcome<Target> {
     Ok(match name().as_str() {
         "" | "quic" => server.into(),
@@ -31,7 +17,6 @@ pub(crate) fn target(server: SocketAddr) -> Outcome<Target> {
 }
 
 /// Starts a server that listens on the carrier.
-#[cfg(feature = "carriers")]
 pub(crate) async fn start<F: Future<Output = Outcome<Server>>>(
     config: ServerConfigBuilder,
     start: impl FnOnce(ServerConfigBuilder) -> F,
@@ -52,7 +37,6 @@ pub(crate) async fn start<F: Future<Output = Outcome<Server>>>(
 }
 
 /// Accepts TCP connections with the server's port number, and passes them to it as custom streams.
-#[cfg(feature = "carriers")]
 async fn serve_streams(server: &Arc<Server>) -> Outcome {
     let listener = tokio::net::TcpListener::bind(own_addr(server.local_addr().port())).await?;
     let server = Arc::downgrade(server);
@@ -65,25 +49,21 @@ async fn serve_streams(server: &Arc<Server>) -> Outcome {
     Ok(())
 }
 
-#[cfg(feature = "carriers")]
 async fn open_stream(server: SocketAddr) -> std::io::Result<tokio::net::TcpStream> {
     let stream = tokio::net::TcpStream::connect(own_addr(server.port())).await?;
     stream.set_nodelay(true).map(|()| stream)
 }
 
-#[cfg(feature = "carriers")]
 fn name() -> String {
     std::env::var("CARRIER").unwrap_or_default()
 }
 
-#[cfg(feature = "carriers")]
 fn socket_path(name: impl std::fmt::Display) -> std::path::PathBuf {
     std::env::temp_dir().join(format!("conformance-{name}"))
 }
 
 /// Returns an address of loopback on which no other program uses the TCP port. Other systems than Linux and
 /// Windows have only 127.0.0.1, where the port may be in use.
-#[cfg(feature = "carriers")]
 fn own_addr(port: u16) -> SocketAddr {
     ([127, 0, 0, if cfg!(any(target_os = "linux", windows)) { 77 } else { 1 }], port).into()
 }

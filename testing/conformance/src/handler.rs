@@ -8,7 +8,7 @@ use std::{
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use rpcnet::{prelude::*, stream};
+use rpcnet::{ShutdownOutcome, prelude::*, stream};
 use tokio::sync::watch;
 
 use crate::{
@@ -17,7 +17,6 @@ use crate::{
     samples::{Samples, pattern, samples},
     server,
     service::{Conformance, Failure, Person},
-    shim::*,
 };
 
 /// The state of the service, which all servers of a process share.
@@ -150,7 +149,6 @@ impl Conformance for Handler {
         equal(server.shutdown(CASE_TIMEOUT).await, ShutdownOutcome::Complete).map_err(Failure::unexpected)
     }
 
-    #[cfg(not(feature = "basic"))]
     async fn message_bytes(&self, port: u16) -> Result<(u64, u64), Failure> {
         let monitor = self.servers.lock().get(&port).ok_or_else(|| Failure::unexpected("no such server"))?.monitor();
         Ok((monitor.total_request_bytes(), monitor.total_response_bytes()))

@@ -4,22 +4,17 @@
 mod carrier;
 mod case;
 mod cases;
-#[cfg(not(feature = "basic"))]
 mod changes;
-#[cfg(feature = "carriers")]
 mod dialer;
 mod handler;
-#[cfg(feature = "carriers")]
 mod host;
-#[cfg(not(feature = "basic"))]
 mod pair;
-#[cfg(feature = "carriers")]
+mod platform;
 mod reverse;
 mod runner;
 mod samples;
 mod server;
 mod service;
-mod shim;
 
 use std::{
     env,
@@ -66,23 +61,16 @@ async fn run(arguments: &[&str]) -> Outcome<ExitCode> {
             let (cases, names) = select(cases::all(), names);
             return runner::run(&cases, names, address).await;
         }
-        #[cfg(feature = "carriers")]
         ["host", "--list"] => runner::list(&cases::basic())?,
-        #[cfg(feature = "carriers")]
         ["host", ref names @ ..] => {
             let (cases, names) = select(cases::basic(), names);
             return host::run(&cases, names).await;
         }
-        #[cfg(not(feature = "basic"))]
         ["pair", "--list"] => runner::list(&pair::all())?,
-        #[cfg(not(feature = "basic"))]
         ["pair", program, ref names @ ..] => return runner::run(&pair::all(), names, program.into()).await,
         // The cases of `pair` start processes with these roles.
-        #[cfg(not(feature = "basic"))]
         ["node", seed] => pair::run_node(seed).await?,
-        #[cfg(not(feature = "basic"))]
         ["handover-server", socket] => pair::run_handover_server(socket).await?,
-        #[cfg(feature = "logins")]
         ["login-server", director] => pair::run_login_server(director).await?,
         _ => return Err(USAGE.into()),
     }

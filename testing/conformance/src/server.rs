@@ -8,9 +8,12 @@ use std::{
 
 use rpcnet::{Server, ServerConfig, ServerConfigBuilder};
 
-#[cfg(not(feature = "basic"))]
-use crate::changes::received::{ChangesServer, Describer};
-use crate::{Outcome, carrier, handler::Handler, service::ConformanceServer};
+use crate::{
+    Outcome, carrier,
+    changes::received::{ChangesServer, Describer},
+    handler::Handler,
+    service::ConformanceServer,
+};
 
 /// Runs the role `server` until the process is ended.
 pub(crate) async fn run(address: &str) -> Outcome {
@@ -21,27 +24,18 @@ pub(crate) async fn run(address: &str) -> Outcome {
 
 /// Returns the settings of all servers: a self-signed certificate, and by default a free port on 127.0.0.1.
 pub(crate) fn config() -> ServerConfigBuilder {
-    let config = ServerConfig::development().with_io_threads(1);
-    #[cfg(not(feature = "basic"))]
-    let config = config.with_mutual_compression(true);
-    #[cfg(feature = "budget")]
-    let config = config.with_memory_budget(128 << 20);
-    config
+    ServerConfig::development().with_io_threads(1).with_mutual_compression(true).with_memory_budget(128 << 20)
 }
 
 pub(crate) async fn start(config: ServerConfigBuilder, handler: Handler) -> Outcome<Arc<Server>> {
-    #[cfg(feature = "carriers")]
     let own = crate::reverse::Own::default();
     let start = async |config: ServerConfigBuilder| {
         let server = Server::builder(config.build()?).service(ConformanceServer::new(handler));
-        #[cfg(not(feature = "basic"))]
         let server = server.service(ChangesServer::new(Describer)).reflection();
-        #[cfg(feature = "carriers")]
         let server = crate::reverse::register(server, Arc::clone(&own));
         Ok(server.start().await?)
     };
     let server = carrier::start(config, start).await?;
-    #[cfg(feature = "carriers")]
     own.get_or_init(|| Arc::downgrade(&server));
     Ok(server)
 }

@@ -59,6 +59,5 @@ pub(crate) trait Conformance {
 
     async fn start_server(&self) -> Result<u16, Failure>;
     async fn shut_down(&self, port: u16) -> Result<(), Failure>;
-    #[cfg(not(feature = "basic"))]
     async fn message_bytes(&self, port: u16) -> Result<(u64, u64), Failure>;
 }

@@ -9,8 +9,7 @@ use std::{
 use anyhow::{Result, bail};
 use rpcnet::{ClientConfig, ClientConfigBuilder, Server, ServerConfig};
 use rpcnet_cluster::{
-    ClusterChannel, ClusterClient, ClusterConfig, ClusterConfigBuilder, ClusterEvent, ClusterKey, ClusterMembership,
-    ServerBuilderExt,
+    ClusterClient, ClusterConfig, ClusterConfigBuilder, ClusterEvent, ClusterKey, ClusterMembership, ServerBuilderExt,
 };
 use tokio::{
     signal::unix::{SignalKind, signal},
@@ -48,7 +47,6 @@ async fn main() -> Result<()> {
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["node", name, ip, role, tag_bytes] => node(name, ip, role, tag_bytes.parse()?).await,
         ["caller", name, ip] => caller(name, ip, client_config()).await,
-        #[cfg(feature = "owners")]
         ["caller", name, ip, "fail-fast"] => caller(name, ip, client_config().with_fail_fast(true)).await,
         _ => bail!("usage: shards node NAME IP ROLE TAG_BYTES | caller NAME IP [fail-fast]"),
     }
@@ -96,7 +94,7 @@ async fn caller(name: &str, ip: &str, config: ClientConfigBuilder) -> Result<()>
     for key in 0..u64::MAX {
         ticks.tick().await;
         let pause = if key % LONG_CALL_INTERVAL == 0 { LONG_CALL } else { Duration::ZERO };
-        let call = CacheClient::new(channel_for(&shards, key)).get(pause);
+        let call = CacheClient::new(shards.to_owner_of(key.to_le_bytes())).get(pause);
         let start = now();
         tokio::spawn(async move {
             match call.await {
@@ -106,16 +104,6 @@ async fn caller(name: &str, ip: &str, config: ClientConfigBuilder) -> Result<()>
         });
     }
     Ok(())
-}
-
-#[cfg(feature = "owners")]
-fn channel_for(shards: &ClusterChannel, key: u64) -> ClusterChannel {
-    shards.to_owner_of(key.to_le_bytes())
-}
-
-#[cfg(not(feature = "owners"))]
-fn channel_for(shards: &ClusterChannel, _: u64) -> ClusterChannel {
-    shards.clone()
 }
 
 async fn print_events(member: ClusterMembership) {

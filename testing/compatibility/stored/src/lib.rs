@@ -12,7 +12,8 @@
 //! | `94b79367/import/api.rs` | `rpcnet import` for `orders.proto` in the same folder |
 //! | `2a1e2e93/*.lock`, `*.proto` | `rpcnet schema lock` and `rpcnet gen proto` for `testing/languages` |
 //! | `2a1e2e93/certs` | `rpcnet cert`, valid from 2020 to 2100 |
-//! | `*/sync` | a part of `rpcnet new --python --web`, with `.txt` after each name |
+//! | `*/sync` | a part of `rpcnet new --python --web`, with `.txt` after each name; the releases between these two write the same formats as 94b79367 |
+//! | `94b79367/lossy.lock` | the generated test, for a type with a field that is never written |
 //! | `a9b6a053/schema.lock` | `rpcnet schema lock` for the server of `testing/languages` |
 //! | `642d6944/schema.lock` | the test that `#[rpcnet::service(lock = "…")]` generates, for the service in `shop.rs` |
 //! | `snapshot.json` | `ClusterSnapshot::to_json` of a running cluster, with a different number in each counter |
@@ -30,10 +31,6 @@
 #![cfg(test)]
 
 mod greeting;
-mod import;
-#[rustfmt::skip]
-#[path = "../94b79367/import/api.rs"]
-mod imported;
 mod keys;
 mod lock;
 mod owners;

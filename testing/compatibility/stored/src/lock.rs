@@ -39,7 +39,7 @@ fn later_locks_open_whole() -> TestResult {
 
 #[test]
 fn locks_with_a_revision_open_whole() -> TestResult {
-    for file in [DOCUMENTED_LOCK, "a0e7e6cb/streams.lock"] {
+    for file in [DOCUMENTED_LOCK, "a0e7e6cb/streams.lock", "94b79367/lossy.lock"] {
         let text = read(file)?;
         let [service]: [ServiceDescription; 1] = serde_json::from_str(&text)?;
         let mut entry = serde_json::to_value(service)?;

@@ -185,6 +185,18 @@ fn every_key_that_97f005a3_has_added_is_loaded() -> TestResult {
 }
 
 #[test]
+fn every_key_that_94b79367_has_added_is_loaded_beside_the_tables_of_the_application() -> TestResult {
+    let file = path("94b79367/rpcnet.toml");
+    let server = ServerConfig::development()
+        .with_proxy_protocol_from(["127.0.0.2", "10.0.0.0/24"])
+        .with_stream_dismissal(true)
+        .with_transit_limit(true);
+    assert_same(&ServerConfig::from_file(&file)?, &server);
+    assert_same(&ClientConfig::from_file(&file)?, &ClientConfig::development().with_transit_limit(true));
+    Ok(())
+}
+
+#[test]
 fn omitted_keys_have_their_released_defaults() -> TestResult {
     let file = path("97f005a3/defaults.toml");
     // These two have an effect by being set. A unit test of the limits has their defaults.

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, net::SocketAddr};
 
 use bytes::Bytes;
 use futures::{TryStreamExt, future::try_join_all};
-use rpcnet::{Metadata, prelude::*, stream};
+use rpcnet::{CapturedMetadata, Metadata, prelude::*, stream};
 use tokio::sync::mpsc;
 
 use super::{connect, connection, error_of_kind, fails_with, next};
@@ -12,7 +12,6 @@ use crate::{
     Outcome,
     case::{Case, cases, equal},
     service::{Failure, Person},
-    shim::CapturedMetadata,
 };
 
 pub(super) const CASES: &[Case<SocketAddr>] = cases![

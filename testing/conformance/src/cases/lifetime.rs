@@ -9,9 +9,9 @@ use super::{connect, connection, error_of_kind, next};
 use crate::{
     Outcome,
     case::{Case, cases, ensure, equal},
+    platform::{Instant, spawn},
     samples::pattern,
     service::ConformanceClient,
-    shim::{Instant, spawn},
 };
 
 pub(super) const CASES: &[Case<SocketAddr>] =

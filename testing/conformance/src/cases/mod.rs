@@ -5,9 +5,7 @@ mod calls;
 pub(crate) mod flow;
 mod lifetime;
 mod messages;
-#[cfg(not(feature = "basic"))]
 mod optional;
-#[cfg(not(feature = "basic"))]
 mod versions;
 
 use std::{fmt::Debug, net::SocketAddr};
@@ -25,23 +23,16 @@ pub(crate) fn basic() -> Vec<Case<SocketAddr>> {
 }
 
 pub(crate) fn all() -> Vec<Case<SocketAddr>> {
-    [
-        &*basic(),
-        #[cfg(not(feature = "basic"))]
-        optional::CASES,
-        #[cfg(not(feature = "basic"))]
-        versions::CASES,
-    ]
-    .concat()
+    [&*basic(), optional::CASES, versions::CASES].concat()
 }
 
 /// Returns the settings of all clients.
 pub(crate) fn client_config() -> ClientConfigBuilder {
-    crate::shim::client_builder()
+    crate::platform::client_builder()
 }
 
 async fn connection(server: SocketAddr) -> Outcome<Client> {
-    #[cfg(feature = "carriers")]
+    #[cfg(not(target_family = "wasm"))]
     if crate::reverse::is_selected() {
         return crate::reverse::connection(server, false).await;
     }

@@ -15,9 +15,9 @@ use super::{client_config, connect, connection, error_of_kind, fails_with};
 use crate::{
     Outcome,
     case::{Case, cases, ensure, equal},
+    platform::own_description,
     samples::pattern,
     service::{ConformanceClient, Failure},
-    shim::own_description,
 };
 
 pub(super) const CASES: &[Case<SocketAddr>] =
@@ -39,7 +39,7 @@ async fn compression(server: SocketAddr) -> Outcome {
 }
 
 async fn compressed_connection(server: SocketAddr) -> Outcome<Client> {
-    #[cfg(feature = "carriers")]
+    #[cfg(not(target_family = "wasm"))]
     if crate::reverse::is_selected() {
         return crate::reverse::connection(server, true).await;
     }

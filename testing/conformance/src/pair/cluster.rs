@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use rpcnet::Server;
+use rpcnet::{Server, ShutdownOutcome};
 use rpcnet_cluster::{
     ClusterClient, ClusterConfig, ClusterKey, ClusterServer, LoadBalancingStrategy, MemberState, Node, Profile,
     ServerBuilderExt, View,
@@ -26,7 +26,6 @@ use crate::{
     runner::CASE_TIMEOUT,
     server,
     service::{ConformanceClient, ConformanceServer},
-    shim::ShutdownOutcome,
 };
 
 /// Runs the role `node`: joins through `seed`, sets each line of the input as the tag `color`, and leaves when the

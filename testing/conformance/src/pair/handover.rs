@@ -10,7 +10,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::future::try_join_all;
-use rpcnet::{Client, stream};
+use rpcnet::{Client, ShutdownOutcome, stream};
 use tokio::sync::{mpsc, watch};
 
 use super::process::{Process, lines};
@@ -22,7 +22,6 @@ use crate::{
     runner::CASE_TIMEOUT,
     server,
     service::ConformanceClient,
-    shim::ShutdownOutcome,
 };
 
 const CONNECTIONS: usize = 4;

@@ -2,7 +2,6 @@
 
 mod cluster;
 mod handover;
-#[cfg(feature = "logins")]
 mod logins;
 mod process;
 
@@ -14,17 +13,11 @@ use handover::handover;
 
 use crate::case::{Case, cases};
 pub(crate) use handover::run_handover_server;
-#[cfg(feature = "logins")]
 pub(crate) use logins::run_login_server;
 
 const CASES: &[Case<PathBuf>] =
     cases![cluster_join, cluster_probes, cluster_tags, cluster_resync, cluster_calls, cluster_leave, handover];
 
 pub(crate) fn all() -> Vec<Case<PathBuf>> {
-    [
-        CASES,
-        #[cfg(feature = "logins")]
-        logins::CASES,
-    ]
-    .concat()
+    [CASES, logins::CASES].concat()
 }
