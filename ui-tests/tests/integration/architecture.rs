@@ -218,13 +218,16 @@ fn files_of_browser(source: &Path) -> io::Result<Vec<(PathBuf, ItemPath)>> {
     Ok(found)
 }
 
-/// Returns whether `parent` declares the module `name` with an attribute that excludes or replaces it in a browser.
+/// Returns whether `parent` declares the module `name` under a condition that excludes or replaces it in a browser.
 fn is_only_native(source: &Path, parent: &[String], name: &str) -> io::Result<bool> {
     let folder = source.join(parent.join("/"));
     let candidates = [folder.join("lib.rs"), folder.join("mod.rs"), folder.with_extension("rs")];
     let Some(file) = candidates.iter().find(|file| file.exists()) else { return Ok(false) };
     let code = read_code(file)?;
     let Some((before, _)) = code.split_once(&format!("mod {name};")) else { return Ok(false) };
+    if before.split_once("cfg_select! {    browser => {").is_some_and(|(_, arms)| arms.contains("_ => {")) {
+        return Ok(true);
+    }
     let attributes = before.rsplit(';').next().unwrap_or_default();
     let conditions = ["not(browser)", "cfg_attr(browser, path", "cfg(plugin)", "cfg(tcp)", "cfg(websocket)", "(test"];
     Ok(conditions.iter().any(|condition| attributes.contains(condition)))
