@@ -3,8 +3,11 @@
 use std::{
     env,
     ops::{Deref, DerefMut},
+    sync::atomic::{AtomicUsize, Ordering},
+    thread,
 };
 
+use parking_lot::Mutex;
 use rpcnet::__internal::random::SeededThread;
 use turmoil::{Builder, Sim};
 
@@ -53,6 +56,24 @@ pub fn seeds_or(default: impl IntoIterator<Item = u64>) -> Vec<u64> {
         Some(count) => (first..first + count).collect(),
         None => default.into_iter().map(|seed| first + seed).collect(),
     }
+}
+
+/// Runs the seeds on all cores, and returns each seed with its result, from the lowest seed.
+pub fn on_all_cores<T: Send>(seeds: &[u64], run: impl Fn(u64) -> T + Sync) -> Vec<(u64, T)> {
+    let (next, results) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
+    thread::scope(|scope| {
+        for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
+            scope.spawn(|| {
+                while let Some(&seed) = seeds.get(next.fetch_add(1, Ordering::Relaxed)) {
+                    let result = run(seed);
+                    results.lock().push((seed, result));
+                }
+            });
+        }
+    });
+    let mut results = results.into_inner();
+    results.sort_by_key(|(seed, _)| *seed);
+    results
 }
 
 fn variable(name: &str) -> Option<u64> {

@@ -10,4 +10,4 @@ mod service;
 mod simulation;
 
 pub use plan::{Kind, Plan};
-pub use simulation::run;
+pub use simulation::{measure, run};

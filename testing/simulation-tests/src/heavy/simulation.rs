@@ -23,31 +23,38 @@ use super::{
 use crate::{
     BuildSeeded, Report,
     link::{Condition, relay},
+    misses::{Findings, Miss, MissKind},
 };
 
 /// Runs a plan. Reports each failed or hung call, a server that has used too much memory, and a delayed light client.
-#[expect(clippy::print_stdout, reason = "`--nocapture` shows the figures of each plan")]
 pub fn run(plan: &Plan) -> Report {
+    let Findings { faults: mut violations, misses } = measure(plan);
+    violations.extend(misses.iter().map(|miss| format!("a bound is missed: {miss}")));
+    Report { violations, ends: Vec::new() }
+}
+
+/// Runs a plan. A failed or hung call is a fault. Too much memory and a delayed light client are misses.
+#[expect(clippy::print_stdout, reason = "`--nocapture` shows the figures of each plan")]
+pub fn measure(plan: &Plan) -> Findings {
     let (world, failure) = simulate(plan);
     let errors = world.errors.take().into_iter().map(|(error, calls)| format!("{calls} calls of {error}"));
-    let mut violations = Vec::from_iter(failure.into_iter().chain(errors));
+    let mut faults = Vec::from_iter(failure.into_iter().chain(errors));
     let budgets = world.peak.get().saturating_sub(plan.unscaled_bytes()) as f64 / plan.scale.budget() as f64;
-    if budgets > BUDGETS_MAX {
-        violations.push(format!("a server has used {budgets:.2} times its budget"));
-    }
     let Rounds { alone, beside } = world.rounds.get();
     let slowdown = beside.div_duration_f64(alone);
     println!(
         "seed {}, {:?}: {budgets:.2} budgets; the light client takes {slowdown:.2} times as long",
         plan.seed, plan.route
     );
-    if alone.is_zero() || slowdown > SLOWDOWN_MAX {
-        violations.push(format!("a round of the light client takes {alone:?} alone, and {beside:?} beside the others"));
+    if alone.is_zero() {
+        faults.push("the light client has completed no round alone".into());
     }
-    if !violations.is_empty() {
-        violations.push(format!("{plan:?}"));
+    let memory = Miss::above(BUDGETS_MAX, MissKind::Memory, budgets);
+    let misses = Vec::from_iter(memory.into_iter().chain(Miss::above(SLOWDOWN_MAX, MissKind::Slowdown, slowdown)));
+    if !faults.is_empty() || !misses.is_empty() {
+        println!("a round of the light client takes {alone:?} alone, and {beside:?} beside the others in {plan:?}");
     }
-    Report { violations, ends: Vec::new() }
+    Findings { faults, misses }
 }
 
 /// Runs the hosts of a plan. Returns their state, and the failure of a host.

@@ -15,6 +15,8 @@ use plan::Disturbance;
 pub use plan::Plan;
 use service::Work;
 
+use crate::misses::{Findings, Miss, MissKind};
+
 /// The mechanisms that a run uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Setup {
@@ -45,29 +47,30 @@ impl Comparison {
     }
 
     /// Returns the rules that the default settings have violated.
-    pub fn violations(&self) -> Vec<String> {
-        let mut violations = Vec::new();
-        if self.excess_percent() > EXCESS_PERCENT_MAX + self.noise_percent() {
-            violations.push(format!("too many calls fail: {self}"));
-        }
-        if self.lag_seconds() > LAG_MAX.as_secs_f64() {
-            violations.push(format!("calls fail for too long: {self}"));
-        }
+    pub fn findings(&self) -> Findings {
+        let excess =
+            Miss::above(EXCESS_PERCENT_MAX + self.noise_percent(), MissKind::FailedCalls, self.excess_percent());
+        let lag = Miss::above(LAG_MAX.as_secs_f64(), MissKind::Lag, self.lag_seconds());
+        Findings { faults: self.faults(), misses: excess.into_iter().chain(lag).collect() }
+    }
+
+    fn faults(&self) -> Vec<String> {
+        let mut faults = Vec::new();
         let expired = self.default.failures().find(|end| end.has_expired() && self.plan.has_ample_time(&end.call));
-        violations.extend(expired.map(|end| format!("a call with ample time has expired: {end}; {self}")));
+        faults.extend(expired.map(|end| format!("a call with ample time has expired: {end}; {self}")));
         let due = self.plan.calls.iter().filter(|call| self.plan.is_due(call)).count();
         if self.default.calls.iter().filter(|end| self.plan.is_due(&end.call)).count() < due {
-            violations.push(format!("a lost poll has not ended: {self}"));
+            faults.push(format!("a lost poll has not ended: {self}"));
         }
         // Beside a connection that is only silent, a client opens another one.
         let causes_silence =
             matches!(self.plan.disturbance, Disturbance::SlowNetwork { .. } | Disturbance::Pause { .. });
         if self.default.logins_max > 1 && !causes_silence {
-            violations.push(format!("a worker has seen {} logins: {self}", self.default.logins_max));
+            faults.push(format!("a worker has seen {} logins: {self}", self.default.logins_max));
         }
         let ended = self.default.subscriptions.first();
-        violations.extend(ended.map(|error| format!("a subscription has ended: {error}")));
-        violations
+        faults.extend(ended.map(|error| format!("a subscription has ended: {error}")));
+        faults
     }
 
     /// Returns a line for each failed call of both setups.

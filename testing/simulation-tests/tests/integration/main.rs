@@ -2,6 +2,7 @@
 
 mod attempts;
 mod black_hole;
+mod bounds;
 mod broken_method;
 mod bystanders;
 mod dial_in;

@@ -75,7 +75,7 @@ macro_rules! bottlenecks {
             }
 
             #[test]
-            #[ignore = "takes a minute; `.ci/release overload` runs it"]
+            #[ignore = "takes a minute; `.ci/release capacity` runs it"]
             fn keeps_succeeding_on_all_routes_at_all_loads() {
                 let runs = ROUTES.into_iter().flat_map(|route| LOADS.map(|load| (route, load)));
                 check(Bottleneck::$bottleneck, Variation::$variation, runs);

@@ -7,19 +7,11 @@
 //! SIMULATION_SEED=17 cargo test -p simulation-tests seeds::
 //! ```
 
-use std::{
-    env,
-    sync::{
-        Mutex,
-        atomic::{AtomicUsize, Ordering},
-    },
-    thread,
-    time::Duration,
-};
+use std::time::Duration;
 
 use rpcnet::Executed;
 use simulation_tests::{
-    Ended, Plan, Report, both_directions, endurance, heavy, ordinary, rolling_update, run, seeds_or,
+    Ended, Plan, Report, both_directions, endurance, heavy, on_all_cores, rolling_update, run, seeds_or,
 };
 
 #[test]
@@ -65,25 +57,6 @@ fn nested_callbacks_in_both_directions_neither_hang_nor_run_twice() {
 #[test]
 fn streams_and_calls_endure_pauses_and_outages_on_slow_links() {
     check(seeds(), endurance::run);
-}
-
-#[test]
-#[expect(clippy::print_stdout, reason = "`--nocapture` shows the figures of each seed")]
-fn no_mechanism_hurts_an_ordinary_application() {
-    check(seeds_or(ORDINARY_SEEDS), |seed| {
-        let comparison = ordinary::Comparison::run(ordinary::Plan::new(seed)).expect("no host fails");
-        println!("seed {seed}: {comparison}");
-        let violations = comparison.violations();
-        if !violations.is_empty() || env::var_os("SIMULATION_SEED").is_some() {
-            comparison.failures().for_each(|failure| println!("seed {seed}, {failure}"));
-        }
-        Report { violations, ends: Vec::new() }
-    });
-}
-
-#[test]
-fn heavy_honest_traffic_only_waits() {
-    check(seeds_or(HEAVY_SEEDS), |seed| heavy::run(&heavy::Plan::new(seed)));
 }
 
 #[test]
@@ -167,29 +140,21 @@ fn other_calls_share_a_very_slow_link() {
 /// Runs the seeds on all cores, and panics if a guarantee was violated. Returns the results of the calls.
 fn check(seeds: impl IntoIterator<Item = u64>, run: fn(u64) -> Report) -> Vec<Ended> {
     let seeds = Vec::from_iter(seeds);
-    let next = AtomicUsize::new(0);
-    let (failures, all) = (Mutex::new(Vec::new()), Mutex::new(Vec::new()));
-    thread::scope(|scope| {
-        for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
-            scope.spawn(|| {
-                while let Some(&seed) = seeds.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    let Report { violations, ends } = run(seed);
-                    all.lock().expect("no panic in here").extend(ends);
-                    if !violations.is_empty() {
-                        failures.lock().expect("no panic in here").push((seed, violations));
-                    }
-                }
-            });
+    let (mut failures, mut all) = (Vec::new(), Vec::new());
+    for (seed, Report { violations, ends }) in on_all_cores(&seeds, run) {
+        all.extend(ends);
+        if !violations.is_empty() {
+            failures.push(format!("SIMULATION_SEED={seed}\n  {}", violations.join("\n  ")));
         }
-    });
-    let mut failures = failures.into_inner().expect("no panic in here");
-    failures.sort();
-    let report: Vec<_> = failures
-        .iter()
-        .map(|(seed, violations)| format!("SIMULATION_SEED={seed}\n  {}", violations.join("\n  ")))
-        .collect();
-    assert!(report.is_empty(), "{} of {} seeds violated guarantees\n{}", report.len(), seeds.len(), report.join("\n"));
-    all.into_inner().expect("no panic in here")
+    }
+    assert!(
+        failures.is_empty(),
+        "{} of {} seeds violated guarantees\n{}",
+        failures.len(),
+        seeds.len(),
+        failures.join("\n")
+    );
+    all
 }
 
 fn seeds() -> Vec<u64> {
@@ -198,11 +163,3 @@ fn seeds() -> Vec<u64> {
 
 /// The default number of seeds. Simulating them takes a few seconds.
 const SEEDS: u64 = 8;
-
-/// A slow network with long polls, a burst, a session whose timeout is too short, a slow network on which calls move
-/// between workers, and a burst through a director. Each takes several seconds.
-const ORDINARY_SEEDS: [u64; 5] = [247, 10, 264, 3_910_133_000, 1183];
-
-/// A burst through a director, a broadcast on lanes, paused downloads beside slow uploads, and many chats with small
-/// items.
-const HEAVY_SEEDS: [u64; 4] = [145, 59, 74, 5034];

@@ -152,7 +152,7 @@ fn short_calls_do_not_wait_behind_long_ones() {
 }
 
 #[test]
-#[ignore = "takes minutes; `.ci/release scheduling` runs it"]
+#[ignore = "takes minutes; `.ci/release capacity` runs it"]
 fn hundred_workers_act_as_one_queue() {
     [burst(100), kill(100), join(100), mixed(100, 1000)].into_iter().for_each(Situation::check);
 }
