@@ -41,10 +41,15 @@ pub enum MissKind {
     FailedCalls,
     /// The seconds for which calls fail after the reference has recovered.
     Lag,
+    /// The number of calls whose deadline passes during pauses.
+    ExpiredCalls,
+    /// The number of calls that other workers serve after a worker has recovered.
+    DivertedCalls,
 }
 
 impl MissKind {
-    const ALL: [Self; 4] = [Self::Memory, Self::Slowdown, Self::FailedCalls, Self::Lag];
+    const ALL: [Self; 6] =
+        [Self::Memory, Self::Slowdown, Self::FailedCalls, Self::Lag, Self::ExpiredCalls, Self::DivertedCalls];
 
     fn name(self) -> &'static str {
         match self {
@@ -52,6 +57,8 @@ impl MissKind {
             Self::Slowdown => "slowdown",
             Self::FailedCalls => "failed-calls",
             Self::Lag => "lag",
+            Self::ExpiredCalls => "expired-calls",
+            Self::DivertedCalls => "diverted-calls",
         }
     }
 }
@@ -59,15 +66,19 @@ impl MissKind {
 /// A scenario whose seeds can be listed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scenario {
+    BrokenMethod,
+    Endurance,
     Heavy,
     Ordinary,
 }
 
 impl Scenario {
-    const ALL: [Self; 2] = [Self::Heavy, Self::Ordinary];
+    const ALL: [Self; 4] = [Self::BrokenMethod, Self::Endurance, Self::Heavy, Self::Ordinary];
 
     fn name(self) -> &'static str {
         match self {
+            Self::BrokenMethod => "broken-method",
+            Self::Endurance => "endurance",
             Self::Heavy => "heavy",
             Self::Ordinary => "ordinary",
         }
@@ -141,7 +152,7 @@ mod tests {
 
     #[test]
     fn faults_and_unbounded_figures_cannot_be_listed() {
-        for line in ["heavy 7 hang 1", "heavy 7 slowdown inf", "heavy 7 slowdown", "endurance 7 lag 2"] {
+        for line in ["heavy 7 hang 1", "heavy 7 slowdown inf", "heavy 7 slowdown", "unknown 7 lag 2"] {
             assert!(line.parse::<Entry>().is_err(), "{line}");
         }
     }

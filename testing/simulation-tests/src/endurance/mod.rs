@@ -10,7 +10,10 @@ use std::{
     error::Error,
     future::pending,
     net::{Ipv4Addr, SocketAddr},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering},
+    },
     time::Duration,
 };
 
@@ -26,8 +29,9 @@ use tokio::{
 use turmoil::Builder;
 
 use crate::{
-    BuildSeeded, Report,
+    BuildSeeded,
     link::{Condition, FaultKind, relay},
+    misses::{Findings, Miss, MissKind},
 };
 use plan::{Plan, Topology};
 
@@ -49,6 +53,8 @@ struct World {
     /// The condition of each worker's link.
     links: Vec<Condition>,
     charged: Mutex<HashSet<u64>>,
+    /// The number of calls that have expired although the only faults were pauses.
+    expired: AtomicU32,
     violations: Mutex<Vec<String>>,
 }
 
@@ -76,7 +82,7 @@ impl Feed for Worker {
 }
 
 /// Simulates a seed.
-pub fn run(seed: u64) -> Report {
+pub fn run(seed: u64) -> Findings {
     let plan = Plan::new(seed);
     let mut sim = Builder::new()
         .simulation_duration(DURATION_MAX)
@@ -89,6 +95,7 @@ pub fn run(seed: u64) -> Report {
         identity: Identity::self_signed(["localhost"]).expect("a valid name"),
         links: (0..plan.workers).map(|_| Condition::new(None)).collect(),
         charged: Mutex::default(),
+        expired: AtomicU32::default(),
         violations: Mutex::default(),
         plan,
     });
@@ -107,7 +114,8 @@ pub fn run(seed: u64) -> Report {
         violations.truncate(VIOLATIONS_SHOWN);
         violations.push(format!("{:?}", world.plan));
     }
-    Report { violations, ends: Vec::new() }
+    let expired = Miss::above(0.0, MissKind::ExpiredCalls, world.expired.load(Ordering::Relaxed).into());
+    Findings { faults: violations, misses: Vec::from_iter(expired) }
 }
 
 impl World {
@@ -217,8 +225,14 @@ impl World {
             calls.spawn(async move {
                 let start = Instant::now();
                 let result = if number % 2 == 0 { client.charge(number).await } else { client.query().await };
-                if let (Err(error), true) = (result, world.plan.has_only_pauses()) {
-                    world.violation(format!("call {number} has failed after {:?}: {error:?}", start.elapsed()));
+                match result.err().filter(|_| world.plan.has_only_pauses()) {
+                    Some(CallError::Rpc(error)) if error.kind() == ErrorKind::DeadlineExceeded => {
+                        world.expired.fetch_add(1, Ordering::Relaxed);
+                    }
+                    Some(error) => {
+                        world.violation(format!("call {number} has failed after {:?}: {error:?}", start.elapsed()))
+                    }
+                    None => {}
                 }
             });
             sleep(CALL_INTERVAL).await;

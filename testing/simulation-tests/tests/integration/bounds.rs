@@ -1,4 +1,5 @@
-//! Runs the scenarios `ordinary` and `heavy`, whose seeds may miss only the bounds that `known-misses.txt` lists.
+//! Runs the scenarios `ordinary` and `heavy`. Their seeds, and those of other tests that use this module, may miss only
+//! the bounds that `known-misses.txt` lists.
 
 use std::{env, fs};
 
@@ -10,67 +11,70 @@ use simulation_tests::{
 
 #[test]
 fn no_mechanism_hurts_an_ordinary_application() {
-    check(Scenario::Ordinary, &seeds_or(ORDINARY_SEEDS));
+    check(Scenario::Ordinary, &seeds_or(ORDINARY_SEEDS), run_ordinary);
 }
 
 #[test]
 fn heavy_honest_traffic_only_waits() {
-    check(Scenario::Heavy, &seeds_or(HEAVY_SEEDS));
+    check(Scenario::Heavy, &seeds_or(HEAVY_SEEDS), run_heavy);
 }
 
 #[test]
 #[ignore = "takes minutes; `.ci/release ordinary` runs it"]
 fn known_misses_of_ordinary_get_no_worse() {
-    check_listed_seeds(Scenario::Ordinary);
+    check_listed_seeds(Scenario::Ordinary, run_ordinary);
 }
 
 #[test]
 #[ignore = "takes minutes; `.ci/release heavy` runs it"]
 fn known_misses_of_heavy_get_no_worse() {
-    check_listed_seeds(Scenario::Heavy);
+    check_listed_seeds(Scenario::Heavy, run_heavy);
 }
 
-fn check_listed_seeds(scenario: Scenario) {
+fn check_listed_seeds(scenario: Scenario, run: fn(u64) -> Findings) {
     let mut seeds = Vec::from_iter(list().iter().filter(|entry| entry.scenario == scenario).map(|entry| entry.seed));
     seeds.sort_unstable();
     seeds.dedup();
-    check(scenario, &seeds);
+    check(scenario, &seeds, run);
 }
 
 /// Runs the seeds, and panics after a fault, or after a miss that the list does not cover.
 #[expect(clippy::print_stdout, reason = "`--nocapture` shows the lines that can be lowered")]
-fn check(scenario: Scenario, seeds: &[u64]) {
-    let list = list();
+pub fn check(scenario: Scenario, seeds: &[u64], run: fn(u64) -> Findings) {
     let (mut failures, mut found) = (Vec::new(), Vec::new());
-    for (seed, Findings { faults, misses }) in on_all_cores(seeds, |seed| run(scenario, seed)) {
+    for (seed, Findings { faults, misses }) in on_all_cores(seeds, run) {
         failures.extend(faults.iter().map(|fault| format!("SIMULATION_SEED={seed}: {fault}")));
         found.extend(misses.into_iter().map(|miss| Entry { scenario, seed, miss }));
     }
     let has_run = |entry: &&Entry| entry.scenario == scenario && seeds.contains(&entry.seed);
-    for entry in list.iter().filter(has_run).filter(|entry| !entry.is_covered_by(&found)) {
+    for entry in list().iter().filter(has_run).filter(|entry| !entry.is_covered_by(&found)) {
         println!("this miss has improved, so lower or delete its line in {LIST}: {entry}");
     }
-    let unlisted = Vec::from_iter(found.iter().filter(|entry| !entry.is_covered_by(&list)).map(Entry::to_string));
-    if !unlisted.is_empty() {
-        failures.push(format!("these misses are new or worse. Mend them, or put these lines into {LIST}:"));
-        failures.extend(unlisted);
-    }
+    failures.extend(unlisted(&found));
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
+/// Returns a failure with the lines for the list, unless the list covers all these misses.
+pub fn unlisted(found: &[Entry]) -> Option<String> {
+    let list = list();
+    let lines = Vec::from_iter(found.iter().filter(|entry| !entry.is_covered_by(&list)).map(Entry::to_string));
+    (!lines.is_empty()).then(|| {
+        format!("these misses are new or worse. Mend them, or put these lines into {LIST}:\n{}", lines.join("\n"))
+    })
+}
+
+fn run_heavy(seed: u64) -> Findings {
+    heavy::measure(&heavy::Plan::new(seed))
+}
+
 #[expect(clippy::print_stdout, reason = "`--nocapture` shows the figures of each seed")]
-fn run(scenario: Scenario, seed: u64) -> Findings {
-    match scenario {
-        Scenario::Heavy => heavy::measure(&heavy::Plan::new(seed)),
-        Scenario::Ordinary => {
-            let comparison = ordinary::Comparison::run(ordinary::Plan::new(seed)).expect("no host fails");
-            println!("seed {seed}: {comparison}");
-            if env::var_os("SIMULATION_SEED").is_some() {
-                comparison.failures().for_each(|failure| println!("seed {seed}, {failure}"));
-            }
-            comparison.findings()
-        }
+fn run_ordinary(seed: u64) -> Findings {
+    let comparison = ordinary::Comparison::run(ordinary::Plan::new(seed)).expect("no host fails");
+    println!("seed {seed}: {comparison}");
+    if env::var_os("SIMULATION_SEED").is_some() {
+        comparison.failures().for_each(|failure| println!("seed {seed}, {failure}"));
     }
+    comparison.findings()
 }
 
 fn list() -> Vec<Entry> {

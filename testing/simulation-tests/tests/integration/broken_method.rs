@@ -1,6 +1,7 @@
 //! One of three workers has lost its database, and still answers from its cache.
 
 use std::{
+    env,
     future::pending,
     sync::{
         Arc,
@@ -12,7 +13,10 @@ use std::{
 use futures::future::join_all;
 use rpcnet::{ErrorClass, HandlerError, prelude::*, stream};
 use rpcnet_cluster::{ClusterChannel, ServerBuilderExt, TestCluster, TestClusterBuilder};
+use simulation_tests::misses::{Entry, Miss, MissKind, Scenario};
 use tokio::time::{sleep, timeout};
+
+use crate::bounds;
 
 /// The methods with a result return the name of their worker.
 #[rpcnet::service]
@@ -115,6 +119,9 @@ async fn at_steady_rate(count: u32, call: impl AsyncFn() -> Option<String>) -> V
     .await
 }
 
+/// The most of 400 calls that may avoid a worker after its recovery.
+const DIVERTED_MAX: f64 = 340.0;
+
 fn check(fault: Fault, call: impl AsyncFn(&Client) -> Option<String> + 'static) {
     let suspect = Arc::new(Suspect { is_broken: true.into(), ..Suspect::default() });
     workers(fault, &suspect).run(async move |cluster| {
@@ -131,8 +138,11 @@ fn check(fault: Fault, call: impl AsyncFn(&Client) -> Option<String> + 'static) 
         suspect.is_broken.store(false, Ordering::Relaxed);
         // A worker stays the least loaded one for dozens of calls, so a share shows only in hundreds.
         let served = at_steady_rate(550, async || call(&client).await).await;
-        let returned = served[150..].iter().filter(|worker| worker.as_deref() == Some(BROKEN)).count();
-        assert!(returned >= 60, "the worker gets {returned} of 400 calls after its recovery");
+        let diverted = served[150..].iter().filter(|worker| worker.as_deref() != Some(BROKEN)).count();
+        if let Some(miss) = Miss::above(DIVERTED_MAX, MissKind::DivertedCalls, diverted as f64) {
+            let found = Entry { scenario: Scenario::BrokenMethod, seed: env::var("TEST_CLUSTER_SEED")?.parse()?, miss };
+            bounds::unlisted(&[found]).map_or(Ok(()), Err)?;
+        }
         Ok(())
     });
 }

@@ -11,8 +11,11 @@ use std::time::Duration;
 
 use rpcnet::Executed;
 use simulation_tests::{
-    Ended, Plan, Report, both_directions, endurance, heavy, on_all_cores, rolling_update, run, seeds_or,
+    Ended, Plan, Report, both_directions, endurance, heavy, misses::Scenario, on_all_cores, rolling_update, run,
+    seeds_or,
 };
+
+use crate::bounds;
 
 #[test]
 fn all_guarantees_hold_with_faults_of_the_network_and_the_server() {
@@ -56,7 +59,7 @@ fn nested_callbacks_in_both_directions_neither_hang_nor_run_twice() {
 
 #[test]
 fn streams_and_calls_endure_pauses_and_outages_on_slow_links() {
-    check(seeds(), endurance::run);
+    bounds::check(Scenario::Endurance, &seeds(), endurance::run);
 }
 
 #[test]
