@@ -3,8 +3,10 @@
 use std::cmp::Reverse;
 
 use rpcnet::{
-    ConnectionLoad, ConnectionState, ErrorClass, MethodKind, PeerIdentity, ServerMonitor, ServiceDescriptor,
-    monitoring::{ErrorCount, MethodActivity, OutgoingConnection, outgoing_connections},
+    ErrorClass, PeerIdentity, ServerMonitor,
+    channels::ConnectionState,
+    monitoring::{ConnectionLoad, ErrorCount, MethodActivity, OutgoingConnection, outgoing_connections},
+    services::{MethodKind, ServiceDescriptor},
 };
 use serde_json::{Value, json};
 
@@ -148,7 +150,7 @@ fn cluster(_: &State) -> Value {
 
 #[cfg(feature = "cluster")]
 fn cluster(state: &State) -> Value {
-    use rpcnet_cluster::balance::LoadReport;
+    use rpcnet_cluster::__internal::LoadReport;
     let Some(cluster) = &state.cluster else { return Value::Null };
     let snapshot = cluster.snapshot();
     // A node without a server that has left, such as `rpcnet cluster members`, is not missing.

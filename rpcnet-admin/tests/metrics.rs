@@ -143,7 +143,7 @@ async fn endpoint_exports_the_documented_metrics() -> Result<(), Box<dyn Error>>
     assert!(unused.is_empty(), "{unused:?} are not exported: cause their events in this test");
     assert_eq!(exported, documented, "{text}");
     let served = |status: &str| {
-        let labels = [r#"rpc_method="Greeting.greet""#, &format!(r#"rpc_response_status_code="{status}""#)];
+        let labels = [r#"rpc_method="Greeting.greet""#, &format!(r#"rpc_status_code="{status}""#)];
         let counts = text.lines().filter(|line| line.starts_with("rpc_server_call_duration_seconds_count{"));
         let count = counts.into_iter().find(|line| labels.iter().all(|label| line.contains(label)));
         count.and_then(|line| line.rsplit(' ').next()?.parse::<u32>().ok())

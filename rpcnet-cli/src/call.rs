@@ -3,7 +3,7 @@
 use std::{error::Error, path::Path, time::Duration};
 
 use rpcnet::{
-    __internal::input::read_text, CallError, ErrorKind, Executed, JsonClient, JsonStream, fallible_requests,
+    __internal::input::read_text, CallError, ErrorKind, Executed, JsonClient, channels::JsonStream, fallible_requests,
     prelude::StreamExt,
 };
 use rpcnet_schema::Value;

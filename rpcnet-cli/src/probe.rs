@@ -3,8 +3,9 @@
 use std::{collections::BTreeMap, error::Error, fmt};
 
 use rpcnet::{
-    CallError, ErrorKind, NotReady,
+    CallError, ErrorKind,
     health::{HealthClient, ReadinessReport},
+    monitoring::NotReady,
 };
 use serde::Serialize;
 

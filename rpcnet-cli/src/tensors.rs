@@ -4,7 +4,8 @@ use std::error::Error;
 
 use rpcnet::{
     __internal::encoding::{decode_message, encode_message},
-    Tensor, TensorElement,
+    Tensor,
+    models::TensorElement,
 };
 use rpcnet_schema::{
     Primitive, Type, Value,

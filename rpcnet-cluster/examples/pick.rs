@@ -16,9 +16,9 @@ use std::{
 
 use arc_swap::ArcSwap;
 use rpcnet_cluster::{
+    __internal::{CandidateOptions, WorkerTracker, membership::Time},
     LoadBalancingStrategy, WorkerInfo,
-    balance::{CandidateOptions, Candidates, PickRequest, WorkerTracker},
-    membership::Time,
+    balance::{Candidates, PickRequest},
 };
 
 fn main() {
@@ -30,7 +30,7 @@ fn main() {
     let (view, scanned, few) = (prepared(WORKERS), prepared(64), prepared(8));
     for (index, worker) in workers.iter().enumerate() {
         let took = Duration::from_micros(1_000 + index as u64);
-        worker.begin_timed_call(Time::ZERO).end(Time::ZERO + took, rpcnet_cluster::balance::CallOutcome::Success);
+        worker.begin_timed_call(Time::ZERO).end(Time::ZERO + took, rpcnet_cluster::__internal::CallOutcome::Success);
     }
     let pick = |strategy: LoadBalancingStrategy, view| {
         let view: &ArcSwap<Candidates> = view;

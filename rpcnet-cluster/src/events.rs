@@ -42,7 +42,7 @@ pub enum ClusterEvent {
     NameTaken(Arc<Node>),
     /// This node has joined: a member has accepted it.
     Joined,
-    /// This node has changed its [generation](crate::membership::Record::generation) to the contained value, because
+    /// This node has changed its generation to the contained value, because
     /// the cluster already knew an equal or later generation of this node. This happens, for example, if the clock was
     /// set back before a restart.
     GenerationChanged(u64),

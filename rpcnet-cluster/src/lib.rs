@@ -30,8 +30,7 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | [`membership`] | the membership protocol without IO: the crate `rpcnet-membership` |
-//! | `driver` | connects the protocol to the socket, the clock and DNS, and publishes the view |
+//! | `driver` | connects the membership protocol to the socket, the clock and DNS, and publishes the view |
 //! | `bulk` | exchange of state that is too large for datagrams, over rpcnet connections |
 //! | `registry` | nodes and workers by their tags |
 //! | `ownership` | the nodes to which a key belongs |
@@ -44,13 +43,14 @@
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+#[doc(hidden)]
+pub mod __internal;
 pub mod balance;
 mod bulk;
 mod change_log;
 mod client;
 mod cluster;
 mod config;
-mod deprecated;
 mod dial_in;
 mod discovery;
 mod driver;
@@ -78,8 +78,6 @@ pub use client::{
 };
 pub use cluster::ClusterMembership;
 pub use config::{ClusterConfig, ClusterConfigBuilder, ConfigError, FailureDetectorConfig, Profile, Seed};
-#[doc(hidden)]
-pub use deprecated::*;
 pub use dial_in::{DialIn, DialInWorkers, Registration};
 pub use discovery::{DnsWorkers, StaticWorkers, WorkerSink, WorkerSource};
 pub use error::{JoinError, LeftError, ResyncError, StartError};
@@ -89,10 +87,9 @@ pub use node::Node;
 pub use ownership::{key_owner, key_owners};
 pub use quorum::{Quorum, Voters};
 pub use registry::{Filter, FilterError, IntoFilter, NodeRegistry, SelectError, WorkerRegistry};
-pub use rpcnet_membership as membership;
-use rpcnet_membership::datagram;
+use rpcnet_membership::{self as membership, datagram};
 pub use rpcnet_membership::{
-    MemberState, NodeId, TagError, Tags,
+    MemberState, NodeId, NodeIdError, TagError, Tags,
     datagram::{ClusterKey, DatagramCounters, KeyId, Keyring, KeyringError, ParseKeyError},
 };
 pub use server::{ClusterServer, ClusterServerBuilder, EnableClusterError};

@@ -28,15 +28,7 @@ pub const METRICS: &[MetricDefinition] = &[ATTEMPT_DURATION, WORKERS, WORKER_EVE
 
 const ATTEMPT_DURATION: MetricDefinition = MetricDefinition::seconds(
     "rpcnet.cluster.attempt.duration",
-    &[
-        "rpc.system.name",
-        "rpc.method",
-        "rpc.status_code",
-        "rpc.response.status_code",
-        "error.type",
-        "error.class",
-        "attempt",
-    ],
+    &["rpc.system.name", "rpc.method", "rpc.status_code", "error.type", "error.class", "attempt"],
     "Duration of attempts by cluster clients. `attempt` is `first`, `retry` or `hedge`",
 );
 const WORKERS: MetricDefinition =

@@ -5,9 +5,9 @@ use std::{hint::black_box, net::SocketAddr, time::Duration};
 
 use allocation_counter::measure;
 use rpcnet_cluster::{
+    __internal::{CallOutcome, CandidateOptions, TriedWorkers, WorkerTracker, membership::Time},
     Filter, LoadBalancingStrategy, Tags, WorkerInfo,
-    balance::{CallOutcome, CandidateOptions, Candidates, PickRequest, TriedWorkers, WorkerTracker},
-    membership::Time,
+    balance::{Candidates, PickRequest},
 };
 
 const WORKERS: usize = 1_000;

@@ -27,7 +27,6 @@
 #[path = "command.rs"]
 pub mod __command;
 mod builder;
-mod deprecated;
 mod diagnostic;
 mod error;
 mod files;
@@ -44,8 +43,6 @@ mod rules;
 mod scope;
 
 pub use builder::Builder;
-#[doc(hidden)]
-pub use deprecated::*;
 pub use error::Error;
 pub use parts::Parts;
 pub use report::{FileState, Report};

@@ -4,8 +4,9 @@ use std::{fmt, io, net::SocketAddr, time::Duration};
 
 use rpcnet::{
     __internal::input::without_mark,
-    CallError, Channel, IpAndPort, Metadata, ServerConfig, Service,
+    CallError, Channel, Metadata, ServerConfig, Service,
     reflection::{ReflectionError, ServiceDescription, describe},
+    transport::IpAndPort,
 };
 use rpcnet_gateway::{ConnectionLimit, Encryption, Listener, LocalServer, Security, Source};
 

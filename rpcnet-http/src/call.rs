@@ -7,7 +7,8 @@ use hyper::{Response, StatusCode, http::request::Parts};
 use rpcnet::__internal::channel::HttpRequest;
 use rpcnet::{
     __internal::{channel::Behalf, timing::LogLimit},
-    Channel, ErrorKind, Executed, JsonClient, JsonStream, RemoteCaller,
+    Channel, ErrorKind, Executed, JsonClient, RemoteCaller,
+    channels::JsonStream,
     reflection::{MethodDescription, ServiceDescription},
 };
 use rpcnet_gateway::{Charge, DrainPhase, LocalServer};

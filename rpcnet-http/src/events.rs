@@ -9,7 +9,7 @@ use hyper::{
     body::{Bytes, Frame},
     header::{CONTENT_TYPE, HeaderValue},
 };
-use rpcnet::{Channel, ErrorKind, Executed, JsonStream};
+use rpcnet::{Channel, ErrorKind, Executed, channels::JsonStream};
 use rpcnet_gateway::DrainPhase;
 use tokio::{sync::mpsc, task::JoinSet, time::timeout};
 

@@ -273,8 +273,8 @@ impl<C: Channel> GatewayBuilder<C> {
     ///
     /// # Errors
     ///
-    /// Returns an error if the server does not describe its services, if the name of a header is invalid, if the
-    /// address cannot be bound, or if the chosen TLS does not protect the server.
+    /// Returns an error if the server does not describe its services, if a header, origin or host name is invalid,
+    /// if the address cannot be bound, or if the chosen TLS does not protect the server.
     ///
     /// # Panics
     ///
@@ -317,8 +317,8 @@ impl<C: Channel> GatewayBuilder<C> {
     ///
     /// # Errors
     ///
-    /// Returns an error if the server does not describe its services, if the name of a header is invalid, or after
-    /// [`with_tls`](Self::with_tls).
+    /// Returns an error if the server does not describe its services, if a header, origin or host name is invalid,
+    /// or after [`with_tls`](Self::with_tls).
     pub async fn into_service(self) -> Result<GatewayService<C>, StartError> {
         self.security.check_for_service().map_err(StartError::Configuration)?;
         self.into_state(false).await.map(GatewayService::new)
@@ -326,10 +326,7 @@ impl<C: Channel> GatewayBuilder<C> {
 
     async fn into_state(self, is_local: bool) -> Result<Arc<State<C>>, StartError> {
         let Self { channel, description_metadata, services, settings, .. } = self;
-        // Released programs start with such an entry.
-        if let Err(error) = settings.browsers.check() {
-            tracing::error!("a setting of the HTTP gateway matches no request: {error}");
-        }
+        settings.browsers.check().map_err(|error| StartError::Configuration(error.to_string()))?;
         for name in &settings.headers {
             Metadata::new().insert(name, "").map_err(StartError::Header)?;
         }

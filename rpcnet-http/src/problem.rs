@@ -8,8 +8,9 @@ use hyper::{
     header::{HeaderValue, WWW_AUTHENTICATE},
 };
 use rpcnet::{
-    __internal::channel::ABANDONED, __internal::encoding::NOT_REPRESENTABLE, CallError, ErrorClass, ErrorKind,
-    Executed, InvalidArgument, RpcError,
+    __internal::{channel::ABANDONED, encoding::NOT_REPRESENTABLE},
+    CallError, ErrorClass, ErrorKind, Executed, RpcError,
+    errors::InvalidArgument,
 };
 use rpcnet_gateway::Account;
 use serde_json::{json, value::RawValue};

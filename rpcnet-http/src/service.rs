@@ -23,7 +23,7 @@ use crate::{routes, state::State};
 ///
 /// It expects paths without a prefix, as axum's `nest_service` passes them. The HTTP server should set `TCP_NODELAY`,
 /// and runs on tokio. Clones share their limits. A [`RemoteCaller`](rpcnet::RemoteCaller) in the extensions of a
-/// request names its client to a [`ServerChannel`](rpcnet::ServerChannel), whose handlers can
+/// request names its client to a [`ServerChannel`](rpcnet::channels::ServerChannel), whose handlers can
 /// [read all extensions](rpcnet::Context::extension).
 ///
 /// ```

@@ -15,7 +15,7 @@ pub fn service(attribute: TokenStream, item: TokenStream) -> TokenStream {
     if is_in_editor() {
         rpcnet_codegen::expand_in_editor(attribute, item).into()
     } else {
-        rpcnet_codegen::expand_with_aliases(attribute, item, read_lock).into()
+        rpcnet_codegen::expand(attribute, item, read_lock).into()
     }
 }
 

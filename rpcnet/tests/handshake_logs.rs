@@ -12,7 +12,7 @@ use std::{
 };
 
 use common::{development, until};
-use rpcnet::{CipherSuite, Client, ClientConfig, Identity, Server, ServerConfigBuilder};
+use rpcnet::{Client, ClientConfig, Identity, Server, ServerConfigBuilder, transport::CipherSuite};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,

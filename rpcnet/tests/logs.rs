@@ -91,10 +91,9 @@ async fn supertrait_that_is_not_served_is_logged() {
 
 #[cfg(feature = "websocket")]
 #[test]
-fn mistyped_origins_and_socket_paths_are_logged_with_a_correction() {
+fn mistyped_socket_paths_are_logged_with_a_correction() {
     let warnings = Warnings::of_all_tests();
-    development().with_allowed_origins(["wss://app.example"]).with_unix_socket("unix:a.sock").build().expect("valid");
-    assert!(warnings.contain("such as `https://app.example`"));
+    development().with_unix_socket("unix:a.sock").build().expect("valid");
     assert!(warnings.contain("write `a.sock`"));
 }
 

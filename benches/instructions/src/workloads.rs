@@ -8,9 +8,9 @@ use std::{error::Error, hint::black_box, net::SocketAddr, time::Duration};
 use bytes::Bytes;
 use rpcnet::{AnyChannel, Channel, Client, ClientConfig, Identity, Server, ServerConfig, prelude::*, stream};
 use rpcnet_cluster::{
+    __internal::{CallOutcome, CandidateOptions, WorkerTracker, membership::Time},
     ClusterClient, LoadBalancingStrategy, StaticWorkers, WorkerInfo,
-    balance::{CallOutcome, CandidateOptions, Candidates, PickRequest, WorkerTracker},
-    membership::Time,
+    balance::{Candidates, PickRequest},
 };
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;

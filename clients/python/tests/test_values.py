@@ -217,8 +217,7 @@ def test_pydantic_keeps_variants_with_the_same_fields_apart(m):
 def test_members_for_symbols_have_stable_names(modules):
     plain, native = modules["plain"].Operator, modules["native"].Operator
     assert list(plain.__members__) == list(native.__members__) == ["LT", "GT"]
-    with pytest.deprecated_call(match="Operator.GT"):
-        assert plain.V__ is plain.GT
+    assert not hasattr(plain, "V__")
 
 
 async def test_method_that_a_handler_only_inherits_fails(m):

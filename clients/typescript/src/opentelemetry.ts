@@ -76,7 +76,7 @@ export function traceCalls<C, S extends Span>(api: OpenTelemetry<C, S>): Interce
     }
     void call.ended.then((outcome) => {
       const status = outcome.replace(/[A-Z]/g, "_$&").toUpperCase();
-      span.setAttributes({ "rpc.status_code": status, "rpc.response.status_code": status });
+      span.setAttributes({ "rpc.status_code": status });
       if (outcome !== "ok") {
         span.setAttributes({ "error.type": status });
         span.setStatus({ code: api.SpanStatusCode.ERROR });

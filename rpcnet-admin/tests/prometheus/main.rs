@@ -142,9 +142,9 @@ async fn metrics_in_prometheus_equal_the_counts_of_the_load_generator() -> Resul
     prometheus.expect("rpcnet_cluster_workers", &[], &only(connected as f64)).await?;
     let calls = cluster.calls.results.all();
     prometheus.expect(&calls_of("rpc_client_call_duration_seconds_count"), STATUS, &calls).await?;
-    let attempts = "sum by (attempt, rpc_method, rpc_response_status_code) \
+    let attempts = "sum by (attempt, rpc_method, rpc_status_code) \
                     (rpcnet_cluster_attempt_duration_seconds_count)";
-    let labels = ["attempt", "rpc_method", "rpc_response_status_code"];
+    let labels = ["attempt", "rpc_method", "rpc_status_code"];
     prometheus.expect(attempts, &labels, &cluster.attempts.all()).await?;
     let mut events = cluster.worker_events.all();
     // The number of these events keeps growing, because the client repeatedly tries to connect to the closed address.
@@ -298,11 +298,11 @@ async fn check_existence(prometheus: &Prometheus) -> Result<(), Box<dyn Error>> 
 
 /// Returns a query for the number of calls by method and result.
 fn calls_of(metric: &str) -> String {
-    format!("sum by (rpc_method, rpc_response_status_code) ({metric})")
+    format!("sum by (rpc_method, rpc_status_code) ({metric})")
 }
 
 /// The labels of the results of [`calls_of`].
-const STATUS: &[&str] = &["rpc_method", "rpc_response_status_code"];
+const STATUS: &[&str] = &["rpc_method", "rpc_status_code"];
 
 const WORKERS: usize = 4;
 

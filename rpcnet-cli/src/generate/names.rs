@@ -14,13 +14,6 @@ pub(super) struct Scope {
     declared: BTreeSet<String>,
 }
 
-/// The identifier of a variant.
-pub(super) struct VariantName {
-    pub(super) current: String,
-    /// The identifier that modules of earlier versions have instead. Its meaning depends on the order of the variants.
-    pub(super) deprecated: Option<String>,
-}
-
 impl Scope {
     pub(super) fn new<'a>(reserved: impl IntoIterator<Item = &'a str>) -> Self {
         Self { reserved: reserved.into_iter().map(str::to_owned).collect(), declared: BTreeSet::new() }
@@ -75,26 +68,23 @@ impl Scope {
         names: &[&str],
         convert: impl Fn(&str) -> String,
         input: &Input,
-    ) -> Vec<VariantName> {
+    ) -> Vec<String> {
         let stable = independent_of_order(names, |name| identifier(&convert(name)));
         if input.style == Style::Native {
-            return stable
-                .iter()
-                .map(|name| VariantName { current: self.add(name, input), deprecated: None })
-                .collect();
+            return stable.iter().map(|name| self.add(name, input)).collect();
         }
         let plain: Vec<_> = names.iter().map(|name| identifier(&convert(name))).collect();
         let counts = count(&plain);
-        let earlier: Vec<_> = plain.iter().map(|name| self.add(name, input)).collect();
-        let name_variant = |(index, earlier): (usize, String)| {
+        let by_order: Vec<_> = plain.iter().map(|name| self.add(name, input)).collect();
+        let name_variant = |(index, by_order): (usize, String)| {
             let name = names[index];
             let is_unclear = counts.get(&*plain[index]) > Some(&1) || !name.contains(char::is_alphanumeric);
             match is_unclear && spelled(name) != name {
-                true => VariantName { current: self.add(&stable[index], input), deprecated: Some(earlier) },
-                false => VariantName { current: earlier, deprecated: None },
+                true => self.add(&stable[index], input),
+                false => by_order,
             }
         };
-        earlier.into_iter().enumerate().map(name_variant).collect()
+        by_order.into_iter().enumerate().map(name_variant).collect()
     }
 }
 

@@ -122,7 +122,6 @@ mod accusing;
 mod claims;
 mod commands;
 pub mod datagram;
-mod deprecated;
 mod event;
 mod gossip;
 mod health;
@@ -161,8 +160,6 @@ mod wire;
 
 use std::{collections::BTreeMap, sync::Arc};
 
-#[doc(hidden)]
-pub use deprecated::*;
 pub use event::Event;
 pub use joining::{MAX_SEEDS, PendingMerge};
 pub use node::{MemberState, NodeId, NodeIdError, NodeIdHash};

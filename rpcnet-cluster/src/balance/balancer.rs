@@ -61,6 +61,7 @@ pub struct PickRequest<'a> {
 
 impl<'a> PickRequest<'a> {
     /// Creates a request to pick a worker for the first attempt of a call.
+    #[doc(hidden)]
     pub fn new(now: Time) -> PickRequest<'static> {
         PickRequest {
             now,
@@ -73,6 +74,7 @@ impl<'a> PickRequest<'a> {
     }
 
     /// Avoids workers that earlier attempts of the call have tried, unless there are no others.
+    #[doc(hidden)]
     pub fn with_tried<'b>(self, tried: &'b TriedWorkers) -> PickRequest<'b>
     where
         'a: 'b,
@@ -120,6 +122,7 @@ impl<'a> PickRequest<'a> {
     }
 
     /// Returns the time of the pick.
+    #[doc(hidden)]
     pub fn now(&self) -> Time {
         self.now
     }

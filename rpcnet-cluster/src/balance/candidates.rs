@@ -62,6 +62,7 @@ pub struct CandidateOptions {
 
 impl Candidates {
     /// Creates candidates from the given workers.
+    #[doc(hidden)]
     pub fn new(workers: impl IntoIterator<Item = Worker>, options: &CandidateOptions) -> Self {
         let mut workers: Vec<_> = workers.into_iter().collect();
         if let Some(subset) = &options.subset {
@@ -84,6 +85,7 @@ impl Candidates {
     }
 
     /// Creates candidates from the workers that match `filter`.
+    #[doc(hidden)]
     pub fn from_matching(workers: &[Worker], filter: &Filter, options: &CandidateOptions) -> Self {
         Self::new(workers.iter().filter(|worker| filter.matches(worker.tags())).cloned(), options)
     }
@@ -93,8 +95,8 @@ impl Candidates {
         self.workers.iter().filter(|worker| self.is_eligible(worker, request))
     }
 
-    /// Returns all workers, including unavailable ones, in the order in which they were given. With
-    /// [`CandidateOptions::subset`], returns only the subset, in any order.
+    /// Returns all workers, including unavailable ones, in the order in which they were given. With a
+    /// [`Subset`](super::Subset), returns only the subset, in any order.
     pub fn all_workers(&self) -> &[Worker] {
         &self.workers
     }

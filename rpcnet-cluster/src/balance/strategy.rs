@@ -49,7 +49,7 @@ pub enum LoadBalancingStrategy {
     /// Prefers workers in the local zone, and sends calls to other zones when they queue there or are refused. Within a
     /// zone, it works like [`Self::PeakEwma`].
     ///
-    /// Requires [`CandidateOptions::local_zone`](super::CandidateOptions::local_zone). Without it, this is the same as
+    /// Requires [`with_zone`](crate::ClusterClientBuilder::with_zone). Without it, this is the same as
     /// [`Self::PeakEwma`].
     ZoneAware,
     /// Sends calls with equal keys to the same worker, using rendezvous hashing weighted by `capacity`. Suitable for

@@ -95,10 +95,7 @@ impl Worker {
     /// circuit breaker is closed, and no failure was reported in the last few seconds. A worker of a
     /// [`ClusterClient`](crate::ClusterClient) is also unhealthy while the client has lost its connection or cannot
     /// connect.
-    ///
-    /// This method has no time argument. It uses the latest time that was passed to the
-    /// [`WorkerTracker`](super::WorkerTracker), to a pick from its workers, or to
-    /// [`avoid_briefly`](Self::avoid_briefly).
+    // Uses the latest time that was passed to the `WorkerTracker`, to a pick from its workers, or to `avoid_briefly`.
     pub fn is_healthy(&self) -> bool {
         let stats = &self.0.stats;
         let health = stats.health(self.0.info.health(), Breakers::Obeyed, stats.pool.now());
@@ -125,6 +122,7 @@ impl Worker {
     }
 
     /// Starts to count and time a call to the worker. [`TimedCall::end`] records the outcome.
+    #[doc(hidden)]
     pub fn begin_timed_call(&self, now: Time) -> TimedCall {
         self.0.stats.assignments.on_call();
         TimedCall::new(Arc::clone(&self.0.stats), now)
@@ -136,18 +134,21 @@ impl Worker {
     /// The worker's count may include calls from this process, which are subtracted. The weight of the calls from other
     /// clients decays with time. A [`ClusterClient`](crate::ClusterClient) applies load reports automatically, since
     /// rpcnet servers attach their load to responses.
+    #[doc(hidden)]
     pub fn report_load(&self, now: Time, report: &LoadReport) {
         self.0.stats.report(now, report);
     }
 
     /// Prefers other workers for five seconds, or until [`stop_avoiding`](Self::stop_avoiding) is called. Use this
     /// after the failure of a call that was not tracked by a [`TimedCall`].
+    #[doc(hidden)]
     pub fn avoid_briefly(&self, now: Time) {
         self.0.stats.pool.advance_time(now);
         self.0.stats.avoid_briefly(now);
     }
 
     /// Ends the effect of [`avoid_briefly`](Self::avoid_briefly).
+    #[doc(hidden)]
     pub fn stop_avoiding(&self) {
         self.0.stats.stop_avoiding();
     }

@@ -60,16 +60,6 @@ pub trait ServerBuilderExt<I = ()> {
     #[must_use = "the server does nothing until it is started"]
     fn with_membership_sync(self, service: &MembershipSyncService) -> Self;
 
-    #[deprecated(note = "use `with_membership_sync`")]
-    #[doc(hidden)]
-    #[must_use = "the server does nothing until it is started"]
-    fn cluster(self, bulk: &MembershipSyncService) -> Self
-    where
-        Self: Sized,
-    {
-        self.with_membership_sync(bulk)
-    }
-
     /// Makes the server a member of a cluster for as long as it runs.
     ///
     /// The node publishes the server's address, its load and the configured tags, and joins through the configured

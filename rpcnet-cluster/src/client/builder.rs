@@ -93,7 +93,7 @@ impl<S: WorkerSource> ClusterClientBuilder<S> {
     }
 
     /// Sets the maximum number of workers that a call is sent to, including hedged attempts (default: 3). Values are
-    /// clamped to the range from 1 to 8 ([`TriedWorkers::MAX`](crate::balance::TriedWorkers::MAX)).
+    /// clamped to the range from 1 to 8.
     ///
     /// Attempts that were refused by a draining worker, or that failed before anything was sent, do not count.
     /// A resumable stream ends when it has crashed this many workers, but at least three.

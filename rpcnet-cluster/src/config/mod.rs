@@ -17,7 +17,7 @@ pub(crate) use seed::SeedKind;
 
 use rpcnet::__internal::input::{Places, in_range};
 pub use rpcnet::ConfigError;
-use rpcnet::IpAndPort;
+use rpcnet::transport::IpAndPort;
 
 use crate::{
     ClusterKey, Keyring, NodeId, Tags,

@@ -16,15 +16,11 @@ use crate::{
 pub struct ClusterServerBuilder<I = ()> {
     server: ServerBuilder<I>,
     config: ClusterConfig,
-    /// How long a shutdown waits after the node has reported itself as draining. Only a deprecated method sets it.
-    pub(crate) drain_notice: Option<Duration>,
-    /// Whether the node publishes the server's load. Only a deprecated method disables it.
-    pub(crate) reports_load: bool,
 }
 
 impl<I: Interceptor> ClusterServerBuilder<I> {
     pub(crate) fn new(server: ServerBuilder<I>, config: ClusterConfig) -> Self {
-        Self { server, config, drain_notice: None, reports_load: true }
+        Self { server, config }
     }
 
     /// Adds the health service. See [`ServerBuilder::health`].
@@ -60,12 +56,7 @@ impl<I: Interceptor> ClusterServerBuilder<I> {
         let server = self.server.with_membership_sync(&bulk).start().await?;
         let cluster = join(&self.config.served_at(server.local_addr(), &id)?, &bulk).await?;
         register_hooks(&server, &cluster);
-        if let Some(notice) = self.drain_notice {
-            server.on_drain(move || async move { sleep(notice).await });
-        }
-        if self.reports_load {
-            tokio::spawn(report_load(server.monitor(), cluster.downgrade()));
-        }
+        tokio::spawn(report_load(server.monitor(), cluster.downgrade()));
         Ok(ClusterServer { server, cluster })
     }
 }

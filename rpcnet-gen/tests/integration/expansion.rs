@@ -141,7 +141,7 @@ fn expanded_item(mut item: Item) -> TokenStream {
         Meta::List(list) => list.tokens,
         _ => TokenStream::new(),
     };
-    rpcnet_codegen::expand(options, item.into_token_stream(), |_| None)
+    rpcnet_codegen::expand(options, item.into_token_stream(), |_| Ok(None))
 }
 
 /// Returns all items except imports and module declarations.

@@ -24,7 +24,8 @@ use rpcnet::{
         self,
         dynamic::{AdvanceRequest, CallOptions, DynamicClient},
     },
-    CallError, CapturedMetadata, Channel, Executed, Requests, RpcError, fallible_requests,
+    CallError, CapturedMetadata, Channel, Executed, RpcError, fallible_requests,
+    streaming::Requests,
 };
 use rpcnet_gateway::{Charge, DrainPhase};
 use rpcnet_protobuf::{BoundMethod, Format, TranscodeError};

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use rpcnet::{
-    ClassifiedError, Context, ErrorClass, Server, ServerChannel, ServerConfig, ServerConfigBuilder, Streaming,
-    prelude::*, stream,
+    ClassifiedError, Context, ErrorClass, Server, ServerConfig, ServerConfigBuilder, Streaming,
+    channels::ServerChannel, prelude::*, stream,
 };
 use rpcnet_grpc::{Code, GrpcGateway, GrpcGatewayBuilder, Proto, Status};
 use serde::{Deserialize, Serialize};

@@ -30,7 +30,7 @@ impl Pages for MyPages {
     }
 }
 
-async fn pages() -> Result<(Server, GatewayBuilder<rpcnet::ServerChannel>), Box<dyn Error>> {
+async fn pages() -> Result<(Server, GatewayBuilder<rpcnet::channels::ServerChannel>), Box<dyn Error>> {
     let server = Server::builder(ServerConfig::development().build()?).service(PagesServer::new(MyPages));
     let server = server.start().await?;
     let gateway = Gateway::builder(server.channel()).with_bind_addr(([127, 0, 0, 1], 0));

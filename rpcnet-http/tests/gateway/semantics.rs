@@ -190,10 +190,11 @@ async fn base64_stands_for_bytes_up_to_the_maximum_depth() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_origin_that_no_page_has_allows_no_page_and_other_clients_are_served() -> TestResult {
-    let (_server, gateway) =
-        start(|gateway| gateway.with_allowed_origin("*").with_allowed_host("a.example:8443")).await?;
-    assert_eq!(post(gateway.local_addr(), "trace", "", "").await?.0, 200);
-    assert_eq!(post(gateway.local_addr(), "trace", "", "origin: https://a.example\r\n").await?.0, 403);
+async fn an_invalid_origin_or_host_name_prevents_the_start() -> TestResult {
+    let error = start(|gateway| gateway.with_allowed_origin("*")).await.err().ok_or("the gateway has started")?;
+    assert!(error.to_string().contains("with_allowed_origin: `*` is not an origin"), "{error}");
+    let started = start(|gateway| gateway.with_allowed_host("a.example:8443")).await;
+    let error = started.err().ok_or("the gateway has started")?;
+    assert!(error.to_string().contains("write `a.example`"), "{error}");
     Ok(())
 }

@@ -58,27 +58,10 @@ pub use crate::well_known::expand_well_known_types;
 ///
 /// `read` returns the content of a schema lock file, or `None` to skip the comparison with it.
 #[must_use]
-pub fn expand(attribute: TokenStream, item: TokenStream, read: impl Fn(&str) -> Option<String>) -> TokenStream {
-    expand_with(attribute, item, |path| Ok(read(path)), |_| TokenStream::new())
-}
-
-/// Expands like [`expand`], and adds the deprecated methods of the client.
-#[doc(hidden)]
-#[must_use]
-pub fn expand_with_aliases(
+pub fn expand(
     attribute: TokenStream,
     item: TokenStream,
     read: impl Fn(&str) -> io::Result<Option<String>>,
-) -> TokenStream {
-    expand_with(attribute, item, read, expand::deprecated::aliases)
-}
-
-/// Expands like [`expand`], and adds the items that `extra` generates for a valid service.
-fn expand_with(
-    attribute: TokenStream,
-    item: TokenStream,
-    read: impl Fn(&str) -> io::Result<Option<String>>,
-    extra: fn(&Service) -> TokenStream,
 ) -> TokenStream {
     if let Some(copies) = conditional::split(&attribute, &item) {
         return copies;
@@ -87,12 +70,7 @@ fn expand_with(
         Ok(service) => {
             let expansion = expand::service(&service, Reader::Compiler);
             let syntax_error = service.syntax_error.iter().map(fallback::unless_reported).collect();
-            TokenStream::from_iter([
-                service.written_block(),
-                expansion.into_token_stream(),
-                extra(&service),
-                syntax_error,
-            ])
+            TokenStream::from_iter([service.written_block(), expansion.into_token_stream(), syntax_error])
         }
         Err(Refusal { error, service: Some(service) }) => fallback::skeleton(&service, &error),
         Err(Refusal { service: None, .. }) if mock::is_other_part(&item) => item,

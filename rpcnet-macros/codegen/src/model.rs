@@ -50,7 +50,7 @@ impl Service {
     }
 
     /// Returns the types that implement the trait. `None` for a trait with neither `#[async_trait]` nor the option, for
-    /// which a released program may have implementations of its own.
+    /// which a program may have implementations of its own.
     pub(crate) fn implement(&self) -> Option<Implement> {
         self.options.implement.or(self.async_trait.is_used().then_some(Implement::ALL))
     }

@@ -130,8 +130,6 @@ const SERVICE_OPTIONS: [&str; 13] = [
     "server",
     "visibility",
 ];
-/// Further spellings of options: a released name, and the usual name of an associated error type.
-const SPELLINGS: [(&str, &str); 2] = [("timeout", "deadline"), ("error", "Error")];
 
 impl ServiceOptions {
     /// Returns the path of rpcnet's module for generated code.
@@ -260,7 +258,8 @@ fn known(metas: Vec<Meta>, names: &[&'static str], errors: &mut Errors) -> Vec<(
     let mut known: Vec<(&'static str, Meta)> = Vec::new();
     for meta in metas {
         let written = meta.path().get_ident().map(Ident::to_string).unwrap_or_default();
-        let is_option = |name: &&str| *name == written || SPELLINGS.contains(&(name, &written));
+        // `Error` is the usual name of an associated error type.
+        let is_option = |name: &&str| *name == written || (*name == "error" && written == "Error");
         let Some(name) = names.iter().copied().find(is_option) else {
             let message = match foreign_option(&meta, names) {
                 Some(advice) => format!("unknown option: {advice}"),

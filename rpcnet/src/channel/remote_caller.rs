@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use crate::{PeerIdentity, call::PeerKey};
 
-/// The client for which a gateway calls a [`ServerChannel`](crate::ServerChannel).
+/// The client for which a gateway calls a [`ServerChannel`](crate::channels::ServerChannel).
 ///
 /// A gateway inside another HTTP server reads it from the extensions of each request. The default is a client without
 /// an address or an identity.

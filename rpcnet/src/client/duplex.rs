@@ -22,7 +22,7 @@ impl Context {
     ///
     /// A client serves if it comes from [`Server::connect`](crate::Server::connect), and its server has
     /// [`with_calls_to_clients`](crate::ServerConfigBuilder::with_calls_to_clients). In that server's handlers, this is
-    /// the [client of the peer](crate::Peer::client). In the client's handlers, it is the client itself. So a
+    /// the [client of the peer](crate::channels::Peer::client). In the client's handlers, it is the client itself. So a
     /// caller that is shutting down gets no more callbacks: they fail, or go to the server that the client connects to
     /// next.
     ///

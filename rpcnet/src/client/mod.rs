@@ -91,7 +91,7 @@ use reconnect::{ManagedConnection, ReconnectTask, Status};
 /// # Calls in both directions
 ///
 /// A client from [`Server::connect`](crate::Server::connect) also serves calls. Its server makes them with a `Client`
-/// as well, which ends with its connection: see [`Peer`](crate::Peer).
+/// as well, which ends with its connection: see [`Peer`](crate::channels::Peer).
 ///
 /// # Runtimes
 ///

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use crate::NotReady;
+use crate::call::NotReady;
 
 /// The service `rpcnet.Health`.
 #[rpcnet_macros::service(name = "rpcnet.Health", crate = "crate")]

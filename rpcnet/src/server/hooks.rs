@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, future::Future, mem, pin::Pin, sync::Arc};
 use parking_lot::Mutex;
 use tokio::{runtime::Handle, task::JoinSet};
 
-use crate::NotReady;
+use crate::call::NotReady;
 
 /// An async function that runs once.
 pub(super) type Hook = Box<dyn FnOnce() -> Pin<Box<dyn Future<Output = ()> + Send>> + Send>;

@@ -11,7 +11,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Server {
     /// Waits until all [slots](crate::ServerBuilder::slots) of a pool have been
-    /// [stuck](crate::ServerLoad::stuck_slots) for `duration`.
+    /// [stuck](crate::monitoring::ServerLoad::stuck_slots) for `duration`.
     ///
     /// Only a restart stops a thread. Shut down, and then call [`std::process::exit`]: returning from `#[tokio::main]`
     /// would wait for the thread.

@@ -7,7 +7,7 @@ use std::{
 };
 
 use futures::future::LocalBoxFuture;
-use rpcnet::{Carrier, Server, ServerConfigBuilder, Target};
+use rpcnet::{Server, ServerConfigBuilder, Target, transport::Carrier};
 use tokio::runtime::{Builder, Runtime};
 
 use super::proxy::Proxy;

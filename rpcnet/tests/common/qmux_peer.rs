@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use qmux::{Session, Version, transport};
-use rpcnet::{Carrier, Identity, Server, Target};
+use rpcnet::{Identity, Server, Target, transport::Carrier};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use tokio::{
     net::{TcpListener, TcpStream},

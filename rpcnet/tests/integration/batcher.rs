@@ -3,7 +3,7 @@
 use std::{future::pending, sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::join_all};
-use rpcnet::{BatchError, Batcher, prelude::*};
+use rpcnet::{Batcher, models::BatchError, prelude::*};
 use tokio::time::{Instant, sleep, timeout};
 
 const SECOND: Duration = Duration::from_secs(1);

@@ -161,7 +161,7 @@ fn call_succeeds_after_a_silent_period() {
 #[cfg(feature = "tcp")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tcp_is_used_if_udp_is_cut_after_the_handshake() {
-    use rpcnet::Carrier;
+    use rpcnet::transport::Carrier;
     use tokio::net::{TcpListener, TcpStream};
 
     let (server, _observer, _) = serve(development().with_tcp_fallback(true)).await;

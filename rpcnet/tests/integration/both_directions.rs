@@ -4,7 +4,8 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use rpcnet::{
-    Channel, Identity, Peer, ServerBuilder, ServerConfigBuilder, ShutdownOutcome,
+    Channel, Identity, ServerBuilder, ServerConfigBuilder, ShutdownOutcome,
+    channels::Peer,
     interceptors::{RequireBearerToken, SendBearerToken},
     prelude::*,
 };

@@ -7,7 +7,12 @@ use std::{
 
 use bytes::Bytes;
 use futures::future::{join_all, try_join_all};
-use rpcnet::{EncodedCall, ErrorKind, Executed, Reply, Service, ServiceDescriptor, prelude::*, stream};
+use rpcnet::{
+    ErrorKind, Executed, Service,
+    prelude::*,
+    services::{EncodedCall, Reply, ServiceDescriptor},
+    stream,
+};
 use tokio::{sync::Semaphore, time::sleep};
 
 use crate::common::{self, development, network};

@@ -4,8 +4,8 @@
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use rpcnet::{
-    Carrier, Client, ClientConfig, ClientConfigBuilder, Context, ErrorKind, Executed, Identity, RpcError, Server,
-    ServerConfig, ServerConfigBuilder, ShutdownOutcome, Target,
+    Client, ClientConfig, ClientConfigBuilder, Context, ErrorKind, Executed, Identity, RpcError, Server, ServerConfig,
+    ServerConfigBuilder, ShutdownOutcome, Target, transport::Carrier,
 };
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional},

@@ -1,9 +1,11 @@
 //! Lists of cipher suites without AES-128-GCM, which protects the first packets of QUIC.
 
 use rpcnet::{
-    Carrier,
-    CipherSuite::{self, Aes128Gcm, Aes256Gcm, ChaCha20Poly1305},
     Client, ClientConfig, ClientConfigBuilder, Executed, Server,
+    transport::{
+        Carrier,
+        CipherSuite::{self, Aes128Gcm, Aes256Gcm, ChaCha20Poly1305},
+    },
 };
 
 use crate::common::{ProbeClient, development, probe};

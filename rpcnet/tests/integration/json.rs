@@ -85,7 +85,7 @@ fn rpc_error<T: std::fmt::Debug>(result: Result<T, CallError<String>>) -> rpcnet
     }
 }
 
-async fn collect(mut items: rpcnet::JsonStream) -> Result<Vec<String>, CallError<String>> {
+async fn collect(mut items: rpcnet::channels::JsonStream) -> Result<Vec<String>, CallError<String>> {
     let mut collected = Vec::new();
     while let Some(item) = items.next().await {
         collected.push(item?);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rpcnet::{ConnectionState, prelude::*};
+use rpcnet::{channels::ConnectionState, prelude::*};
 
 use crate::common::{development, network, own_addr};
 

@@ -3,7 +3,8 @@
 use std::{future::pending, sync::Mutex, time::Duration};
 
 use rpcnet::{
-    ConnectionState, ErrorKind, Identity,
+    ErrorKind, Identity,
+    channels::ConnectionState,
     monitoring::{MethodActivity, Wait, outgoing_connections},
     prelude::*,
     stream,

@@ -90,7 +90,7 @@ fn paths_may_contain_colons() {
 }
 
 #[test]
-fn servers_and_gateways_refuse_origins_that_are_no_scheme_and_host() {
+fn servers_and_gateways_refuse_origins_that_no_page_has() {
     for (origin, expected) in [
         ("wss://app.example/rpc", "such as `https://app.example`"),
         ("localhost:5173", "`http://localhost:5173`"),
@@ -99,27 +99,15 @@ fn servers_and_gateways_refuse_origins_that_are_no_scheme_and_host() {
         ("https://a.example,https://b.example", "an entry of its own"),
         ("https://bücher.example", "Punycode"),
         ("*", "wildcards"),
-    ] {
-        refused(ServerConfig::without_tls().with_allowed_origins([origin]).build(), expected);
-        let mut policy = BrowserPolicy::default();
-        policy.allow_origin(origin);
-        refused(policy.check(), expected);
-    }
-}
-
-#[test]
-fn other_origins_that_no_page_has_are_kept() {
-    for (origin, expected) in [
         ("WS://localhost:8080", "such as `http://localhost:8080`"),
         ("https://app.example#top", "write `https://app.example`"),
         ("https://app.example:99999", "an optional port"),
         ("https://a.example,b.example", "an entry of its own"),
     ] {
-        ServerConfig::without_tls().with_allowed_origins([origin]).build().expect(origin);
+        refused(ServerConfig::without_tls().with_allowed_origins([origin]).build(), expected);
         let mut policy = BrowserPolicy::default();
         policy.allow_origin(origin);
         refused(policy.check(), expected);
-        assert!(policy.allows_origin(origin.as_bytes()) && !policy.allows_origin(b"https://app.example"), "{origin}");
     }
 }
 

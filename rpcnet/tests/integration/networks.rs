@@ -14,7 +14,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use rpcnet::{Carrier, ServerConfigBuilder, Target, prelude::*, stream};
+use rpcnet::{ServerConfigBuilder, Target, prelude::*, stream, transport::Carrier};
 use tokio::task::JoinSet;
 
 use crate::{

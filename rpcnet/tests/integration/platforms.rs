@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use rpcnet::{Carrier, Client, ClientConfig, Identity, Server, ServerConfig, ServerConfigBuilder};
+use rpcnet::{Client, ClientConfig, Identity, Server, ServerConfig, ServerConfigBuilder, transport::Carrier};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpStream, UdpSocket},

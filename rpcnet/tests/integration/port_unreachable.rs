@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use rpcnet::{ClientConfigBuilder, ConnectionState, ErrorKind, Executed, prelude::*, stream};
+use rpcnet::{ClientConfigBuilder, ErrorKind, Executed, channels::ConnectionState, prelude::*, stream};
 use tokio::{
     sync::mpsc,
     time::{sleep, timeout},

@@ -37,7 +37,7 @@ fn messages(count: usize, length: usize) -> Vec<Bytes> {
     (0..count).map(|at| Bytes::from(vec![at as u8; length])).collect()
 }
 
-async fn collect(answer: rpcnet::RawResponseStream) -> Vec<Bytes> {
+async fn collect(answer: rpcnet::streaming::RawResponseStream) -> Vec<Bytes> {
     answer.map(|item| item.expect("an item")).collect().await
 }
 

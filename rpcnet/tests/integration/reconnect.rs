@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use rpcnet::{Client, ClientConfigBuilder, ConnectionState, ErrorKind, Executed, Server, ShutdownOutcome};
+use rpcnet::{Client, ClientConfigBuilder, ErrorKind, Executed, Server, ShutdownOutcome, channels::ConnectionState};
 
 use crate::common::{self, Event, ProbeClient, development, network, proxy::Proxy, raw_client_over, rpc, serve};
 

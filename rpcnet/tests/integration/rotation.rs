@@ -11,7 +11,7 @@ use std::{
 };
 
 use futures::TryStreamExt;
-use rpcnet::{Client, ClientConfig, ConnectionState, ErrorKind, Server, ServerConfig, stream};
+use rpcnet::{Client, ClientConfig, ErrorKind, Server, ServerConfig, channels::ConnectionState, stream};
 
 use crate::{
     common::{self, ProbeClient, TEST_TIMEOUT, probe},

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use rpcnet::{Client, ConnectionState, ErrorKind, Executed, RpcError, Server};
+use rpcnet::{Client, ErrorKind, Executed, RpcError, Server, channels::ConnectionState};
 use tokio::task::JoinSet;
 
 use crate::common::{self, Event, connect, development, network, own_addr, serve};

@@ -11,7 +11,7 @@ use std::{
 };
 
 use hyper::{Request, Response, body::Incoming, server::conn::http1, service::service_fn};
-use rpcnet::{ServerConfigBuilder, UpgradeRequest, User, interceptors::Call, prelude::*, stream};
+use rpcnet::{ServerConfigBuilder, User, interceptors::Call, prelude::*, stream, transport::UpgradeRequest};
 use tokio::{net::TcpListener, sync::Notify};
 
 use crate::common::until;

@@ -186,7 +186,7 @@ async fn post(gateway: std::net::SocketAddr, path: &str, body: &str) -> Outcome 
     Ok(timeout(CALL_TIME, socket.read_to_end(&mut Vec::new())).await?.map(drop)?)
 }
 
-type Http = rpcnet_http::GatewayBuilder<rpcnet::ServerChannel>;
+type Http = rpcnet_http::GatewayBuilder<rpcnet::channels::ServerChannel>;
 
 async fn http(set: impl FnOnce(Http) -> Http) -> Outcome {
     let server = echo(server_config())?.start().await?;
@@ -194,7 +194,7 @@ async fn http(set: impl FnOnce(Http) -> Http) -> Outcome {
     post(gateway.local_addr(), "/Echo.echo", r#"{"note": {"data": [1]}}"#).await
 }
 
-type Grpc = rpcnet_grpc::GrpcGatewayBuilder<rpcnet::ServerChannel>;
+type Grpc = rpcnet_grpc::GrpcGatewayBuilder<rpcnet::channels::ServerChannel>;
 
 async fn grpc(set: impl FnOnce(Grpc) -> Grpc) -> Outcome {
     let server = echo(server_config())?.start().await?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use rpcnet::{ShapeError, Tensor};
+use rpcnet::{Tensor, models::ShapeError};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -15,7 +15,7 @@ fn workspace() -> PathBuf {
 }
 
 /// The entries of `rpcnet/src` that only give outer names to the items of the folders.
-const OUTER_NAMES: [&str; 6] = ["lib", "prelude", "deprecated", "fuzzing", "__internal", "__private"];
+const OUTER_NAMES: [&str; 5] = ["lib", "prelude", "fuzzing", "__internal", "__private"];
 
 #[test]
 fn imports_follow_the_order_of_folders_and_parts() -> io::Result<()> {

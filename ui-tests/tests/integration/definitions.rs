@@ -61,7 +61,9 @@ fn generated_files_compile_without_warnings() -> Result<(), Box<dyn Error>> {
     modules += "pub use exports::health::{Address, BTreeMap, NonZeroU16, Set, State};
         const _: exports::health::Duration = std::time::Duration::ZERO;
         use existing_traits::{eraser::{Eraser, EraserClient}, writer::{Failure, Writer, WriterClient}};
-        pub fn writer(client: WriterClient) -> Box<dyn Writer<Error = Failure>> { Box::new(rpcnet::Remote(client)) }
+        pub fn writer(client: WriterClient) -> Box<dyn Writer<Error = Failure>> {
+            Box::new(rpcnet::channels::Remote(client))
+        }
         pub fn eraser(client: EraserClient) -> impl Eraser<Failure> { client }
         use impl_block::accounts_api::{Accounts, AccountsApi, AccountsClient};
         pub fn accounts(a: Accounts, b: AccountsClient) -> [Box<dyn AccountsApi>; 2] { [Box::new(a), Box::new(b)] }";

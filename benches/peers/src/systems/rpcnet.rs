@@ -10,7 +10,7 @@ use futures::stream::BoxStream;
 use rpcnet::interceptors::{Call, TraceCalls};
 use rpcnet::metrics::CallMetrics;
 use rpcnet::prelude::*;
-use rpcnet::{Carrier, Channel, RpcError, ServerBuilder, ServerConfigBuilder, Target, stream};
+use rpcnet::{Channel, RpcError, ServerBuilder, ServerConfigBuilder, Target, stream, transport::Carrier};
 use rpcnet_admin::Metrics;
 use rpcnet_cluster::{ClusterChannel, ClusterClient, DialIn, DialInWorkers, Filter, StaticWorkers};
 use serde::{Deserialize, Serialize};

@@ -195,7 +195,7 @@ fn read_metadata(request: Request<()>) -> Result<Request<()>, Status> {
 /// looks it up only once, because all calls have the same method and result.
 fn histogram() -> Result<Histogram> {
     Metrics::install()?;
-    let labels = [("rpc_system_name", "grpc"), ("rpc_method", "peers.Echo/echo"), ("rpc_response_status_code", "OK")];
+    let labels = [("rpc_system_name", "grpc"), ("rpc_method", "peers.Echo/echo"), ("rpc_status_code", "OK")];
     Ok(metrics::histogram!("rpc.server.call.duration", &labels))
 }
 

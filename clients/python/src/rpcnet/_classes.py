@@ -59,7 +59,7 @@ def tracks_unset(*attributes: str) -> Callable[[type[T]], type[T]]:
 
 
 class Renamed:
-    """The earlier name of an enum's member."""
+    """The second name of an enum's member. Modules that rpcnet 0.2.5 generates cannot be imported without it."""
 
     def __init__(self, name: str) -> None:
         self._name = name

@@ -1,4 +1,4 @@
-"""Finds the codec for an annotation or for the method of a generated client, also in the modules of earlier releases."""
+"""Finds the codec for an annotation or for the method of a generated client."""
 
 import inspect
 import sys

@@ -88,7 +88,7 @@ def _server_attributes(target: Target) -> dict[str, str | int]:
 
 def _end(span: trace.Span, kind: trace.SpanKind, unexpected: list[Exception], error: BaseException | None) -> None:
     outcome = outcome_name(error)
-    span.set_attributes({"rpc.status_code": outcome, "rpc.response.status_code": outcome})
+    span.set_attribute("rpc.status_code", outcome)
     if error is not None:
         span.set_attribute("error.type", outcome)
         cause = _description(unexpected[0] if unexpected else error)

@@ -8,7 +8,7 @@ use super::{
     spelling::{Member, Spelling},
     text,
 };
-use crate::generate::{input::Style, names::VariantName};
+use crate::generate::input::Style;
 
 /// The parts of the module, in the order in which Python must evaluate them.
 #[derive(Default)]
@@ -107,20 +107,18 @@ impl<'a> Module<'a> {
         if self.shapes.is_plain_enum(name) {
             let mut body = String::new();
             let members = Scope::new([]).add_variants(&names, member_name, self.input);
-            for (variant, VariantName { current, deprecated }) in listed(variants).zip(members) {
-                body += &format!("{current} = {}\n", text::literal(&variant.name));
+            for (variant, identifier) in listed(variants).zip(members) {
+                body += &format!("{identifier} = {}\n", text::literal(&variant.name));
                 body += &text::docstring(&variant.documentation);
-                body.extend(deprecated.map(|old| format!("{old} = codec.Renamed({})\n", text::literal(&current))));
-                add(variant, &format!("{class}.{current}"), None);
+                add(variant, &format!("{class}.{identifier}"), None);
             }
             out.classes += &text::class(&format!("class {class}(enum.Enum)"), documentation, &body);
         } else {
             let mut classes = Vec::new();
             let pythons = self.scope.add_variants(&names, |name| format!("{class}{}", pascal_case(name)), self.input);
-            for (variant, VariantName { current, deprecated }) in listed(variants).zip(pythons) {
-                add(variant, &current, self.variant(&current, tagging, variant, out)?);
-                out.aliases.extend(deprecated.map(|old| format!("{old} = {current}  # Deprecated.\n")));
-                classes.push(current);
+            for (variant, identifier) in listed(variants).zip(pythons) {
+                add(variant, &identifier, self.variant(&identifier, tagging, variant, out)?);
+                classes.push(identifier);
             }
             classes.extend(is_open.then(|| "rpcnet.UnknownVariant".into()));
             let union = if classes.is_empty() { "typing.Never".into() } else { classes.join(" | ") };

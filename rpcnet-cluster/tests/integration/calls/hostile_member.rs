@@ -6,12 +6,12 @@ use super::workers::{WorkServer, Worker, client_config, connected};
 use crate::common::{id, keyless, start, until, within};
 use rpcnet::{Server, ServerConfig};
 use rpcnet_cluster::{
-    ClusterClient, MemberState, ServerBuilderExt, Tags,
-    membership::{
+    __internal::membership::{
         __wire::{Claim, Message, PacketWriter, Section, Status},
         Identity, Membership, NodeSecrets, Record, Settings, Time,
         datagram::Authenticator,
     },
+    ClusterClient, MemberState, ServerBuilderExt, Tags,
 };
 
 /// Returns a forged record, which has the name of an existing node but another key.

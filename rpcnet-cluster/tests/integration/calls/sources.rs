@@ -8,8 +8,9 @@ use super::workers::{
 use crate::common::{config, network, reserved_addr, sees, start, until, within};
 use rpcnet::{ErrorKind, Executed, Server, prelude::*};
 use rpcnet_cluster::{
+    __internal::{CallOutcome, membership::Time},
     ClusterClient, DnsWorkers, LoadBalancingStrategy, MemberState, StaticWorkers, Tags, WorkerInfo, WorkerRegistry,
-    WorkerSink, WorkerSource, balance::CallOutcome, membership::Time,
+    WorkerSink, WorkerSource,
 };
 use tokio::{
     io::copy_bidirectional,

@@ -9,7 +9,6 @@
 mod advice;
 mod call;
 mod client;
-pub(crate) mod deprecated;
 mod description;
 pub(crate) mod fallback;
 mod handler;

@@ -28,7 +28,7 @@ pub(super) fn list(context: &Context<'_>) -> Option<TokenStream> {
     let service = context.service;
     let paths = service.supertraits();
     let allow = &service.options.allow;
-    // In any other service, this would expose methods that released programs do not serve.
+    // In any other service, this would expose methods that the user has not asked to serve.
     let served = paths.iter().filter(|_| service.is_implemented());
     // Each service in generated files has a module of its own.
     let neighbours = paths.iter().filter(|_| context.reader == Reader::Compiler);

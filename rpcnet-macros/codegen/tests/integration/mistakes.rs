@@ -104,7 +104,7 @@ fn method_may_require_only_the_bounds_that_each_handler_has() {
 #[test]
 fn the_expansion_of_an_invalid_service_defines_all_names() {
     let service = "pub(crate) trait Greeting {}";
-    let skeleton = rpcnet_codegen::expand("".parse().expect("nothing"), service.parse().expect("tokens"), |_| None);
+    let skeleton = rpcnet_codegen::expand("".parse().expect("nothing"), service.parse().expect("tokens"), |_| Ok(None));
     let file: syn::File = syn::parse2(skeleton).expect("a skeleton that is Rust");
     let [errors, names] = &*file.items else { panic!("one module of errors and one import") };
     assert!(errors.to_token_stream().to_string().contains("compile_error"));
@@ -118,7 +118,7 @@ fn the_expansion_of_an_invalid_service_defines_all_names() {
 #[test]
 fn refused_trait_keeps_its_associated_error_for_implementations() {
     let service = "#[async_trait] trait T { type E; #[rpc(idempotent)] async fn f(&self) -> Result<u8, Self::E>; }";
-    let skeleton = rpcnet_codegen::expand(TokenStream::new(), service.parse().expect("tokens"), |_| None);
+    let skeleton = rpcnet_codegen::expand(TokenStream::new(), service.parse().expect("tokens"), |_| Ok(None));
     let file: syn::File = syn::parse2(skeleton).expect("a skeleton that is Rust");
     let [definition, _errors, names] = &*file.items else { panic!("the trait, its errors and one import") };
     assert_eq!(definition, &syn::parse_str(&service.replace("#[rpc(idempotent)]", "")).expect("a trait"));
@@ -148,8 +148,9 @@ fn expansion_in_an_editor_includes_the_valid_methods_of_an_incomplete_trait() {
 
 #[test]
 fn automock_above_the_service_is_reported_once() {
-    let expand =
-        |item: &str| rpcnet_codegen::expand(TokenStream::new(), item.parse().expect("tokens"), |_| None).to_string();
+    let expand = |item: &str| {
+        rpcnet_codegen::expand(TokenStream::new(), item.parse().expect("tokens"), |_| Ok(None)).to_string()
+    };
     let mock = expand("struct MockGreeting { Greeting_expectations: MockGreeting_Greeting }");
     assert!(mock.contains("`#[automock]` is above `#[rpcnet::service]`"), "{mock}");
     for part in ["mod __mock_MockGreeting_Greeting { }", "self . Greeting_expectations . checkpoint () ;"] {
@@ -160,7 +161,7 @@ fn automock_above_the_service_is_reported_once() {
 #[test]
 fn an_item_that_is_not_a_trait_is_unchanged() {
     let item = "struct Greeting ;";
-    let tokens = rpcnet_codegen::expand("".parse().expect("nothing"), item.parse().expect("tokens"), |_| None);
+    let tokens = rpcnet_codegen::expand("".parse().expect("nothing"), item.parse().expect("tokens"), |_| Ok(None));
     assert!(tokens.to_string().ends_with(item), "{tokens}");
 }
 
@@ -176,7 +177,8 @@ fn check_lock(methods: &str, expected: &[&str]) {
     ]}]"#;
     let item = format!("trait T {{ {methods} }}").parse().expect("tokens");
     let attribute = "lock = \"schema.lock\"".parse().expect("tokens");
-    let expansion = rpcnet_codegen::expand(attribute, item, |path| (path == "schema.lock").then(|| LOCK.to_owned()));
+    let expansion =
+        rpcnet_codegen::expand(attribute, item, |path| Ok((path == "schema.lock").then(|| LOCK.to_owned())));
     let expansion = expansion.to_string();
     assert_eq!(expansion.matches("compile_error").count(), expected.len(), "{expansion}");
     for text in expected {

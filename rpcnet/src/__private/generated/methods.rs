@@ -38,10 +38,10 @@ macro_rules! __methods {
 
         impl $table {
             #[doc = ::core::concat!("The descriptor of the service `", $name, "`.")]
-            $visibility const SERVICE: $crate::ServiceDescriptor = {
-                const METHODS: &[$crate::Method] =
+            $visibility const SERVICE: $crate::services::ServiceDescriptor = {
+                const METHODS: &[$crate::services::Method] =
                     &[$($(#[$cfg])* *<$methods::$method as $crate::__private::Signature>::DESCRIPTOR),*];
-                $crate::ServiceDescriptor::new($name, METHODS)
+                $crate::services::ServiceDescriptor::new($name, METHODS)
             };
         }
 
@@ -85,7 +85,7 @@ macro_rules! __returned_aliases {
             // only the error of `AroundStream`.
             __StartErrorOf<R> =
                 $crate::__private::DeclaredError<$crate::__private::Classify<R, IS_RESULT>>,
-                <R as $crate::MethodResult>::Error;
+                <R as $crate::services::MethodResult>::Error;
             // The items of a stream that is in a `Result` with the error `E`.
             __ItemOf<R, E> =
                 <$crate::__private::Classify<R, IS_RESULT, E> as $crate::__private::Declared>::Result,

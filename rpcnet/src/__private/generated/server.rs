@@ -37,7 +37,7 @@ macro_rules! __server {
 
             pub(super) struct __Call<'a, $handler: ?::core::marker::Sized>(
                 pub(super) &'a $handler,
-                pub(super) $crate::EncodedCall,
+                pub(super) $crate::services::EncodedCall,
             );
 
             // A program that only calls the service must not get a warning that its trait is unused.
@@ -93,7 +93,8 @@ macro_rules! __server {
             #[must_use]
             pub fn forward_with<C: $crate::Channel, D: $crate::Channel>(
                 channel: C,
-                route: impl ::core::ops::Fn(&C, &$crate::RoutedCall<'_>) -> ::core::result::Result<D, $crate::RpcError>
+                route: impl ::core::ops::Fn(&C, &$crate::channels::RoutedCall<'_>)
+                    -> ::core::result::Result<D, $crate::RpcError>
                 + ::core::marker::Send
                 + ::core::marker::Sync
                 + 'static,
@@ -104,11 +105,11 @@ macro_rules! __server {
 
         $(#[$lint])*
         impl<$handler: $service $(+ $shared + ?::core::marker::Sized)?> $crate::Service for $module::$server<$handler> {
-            const DESCRIPTOR: &'static $crate::ServiceDescriptor = &$table::SERVICE;
+            const DESCRIPTOR: &'static $crate::services::ServiceDescriptor = &$table::SERVICE;
 
             $crate::__describe!($table);
 
-            async fn call(self, call: $crate::EncodedCall) -> $crate::Reply {
+            async fn call(self, call: $crate::services::EncodedCall) -> $crate::services::Reply {
                 // Without methods, nothing else is awaited, which `clippy::unused_async_trait_impl` reports.
                 #[cfg(clippy)]
                 ::core::future::ready(()).await;
@@ -152,11 +153,14 @@ macro_rules! __dispatch {
     ) => {{
         $(
             $(#[$cfg])*
-            if $crate::EncodedCall::is(&$call, <$methods::$method as $crate::__private::Signature>::DESCRIPTOR) {
+            if $crate::services::EncodedCall::is(
+                &$call,
+                <$methods::$method as $crate::__private::Signature>::DESCRIPTOR,
+            ) {
                 return $module::__Call::$method($module::__Call($handler, $call)).await;
             }
         )*
-        $crate::EncodedCall::unknown_method($call)
+        $crate::services::EncodedCall::unknown_method($call)
     }};
 }
 
@@ -168,13 +172,16 @@ macro_rules! __dispatch_group {
         [$module:ident, $methods:ident, $type:ident: $($bound:tt)+] $handler:expr, $call:ident;
         $([$(#[$cfg:meta])* $method:ident])*
     ) => {{
-        async fn group<$type: $($bound)+>(handler: &$type, call: $crate::EncodedCall) -> $crate::Reply {
+        async fn group<$type: $($bound)+>(
+            handler: &$type,
+            call: $crate::services::EncodedCall,
+        ) -> $crate::services::Reply {
             $crate::__dispatch!([$module, $methods, $type: $($bound)+] handler, call; $([$(#[$cfg])* $method])*)
         }
 
-        const GROUP: &[&$crate::Method] =
+        const GROUP: &[&$crate::services::Method] =
             &[$($(#[$cfg])* <$methods::$method as $crate::__private::Signature>::DESCRIPTOR),*];
-        if $crate::EncodedCall::is_any(&$call, GROUP) {
+        if $crate::services::EncodedCall::is_any(&$call, GROUP) {
             return group($handler, $call).await;
         }
     }};

@@ -133,7 +133,6 @@ fn new_span(call: &Call) -> Span {
                 trace_id = Empty,
                 span_id = Empty,
                 rpc.status_code = Empty,
-                rpc.response.status_code = Empty,
                 error.class = Empty,
                 error.cause = Empty,
                 "error.type" = Empty,
@@ -163,8 +162,7 @@ fn new_span(call: &Call) -> Span {
 fn record_end(end: &CallEnd<'_>, is_served: bool) {
     let span = Span::current();
     let status = end.error.map_or("OK", |error| error.kind().as_str());
-    // The second name is that of an earlier draft of OpenTelemetry's conventions.
-    span.record("rpc.status_code", status).record("rpc.response.status_code", status);
+    span.record("rpc.status_code", status);
     if let Some(error) = end.error {
         span.record("error.type", error.kind().as_str());
         span.record("error.class", error.class().map(ErrorClass::as_str));

@@ -113,7 +113,7 @@ impl MethodDurations {
         let value = |label: &&str| match *label {
             "rpc.system.name" => SYSTEM.into(),
             "rpc.method" => method.method.clone(),
-            "rpc.status_code" | "rpc.response.status_code" => error.unwrap_or("OK").into(),
+            "rpc.status_code" => error.unwrap_or("OK").into(),
             "error.type" => error.unwrap_or_default().into(),
             "error.class" => class.map_or("", ErrorClass::as_str).into(),
             "server.address" => method.server_address.clone(),

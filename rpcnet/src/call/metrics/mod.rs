@@ -58,15 +58,13 @@ pub const DURATION_BUCKETS: &[f64] = &[
     1.0, 1.5, 2.0, 3.0, 5.0, 7.0, 10.0, 20.0, 50.0, 100.0,
 ];
 
-/// The labels of calls. `rpc.response.status_code` is the name of `rpc.status_code` in an earlier draft of
-/// OpenTelemetry's conventions.
+/// The labels of calls.
 macro_rules! call_labels {
     ($($more:literal)?) => {
         &[
             "rpc.system.name",
             "rpc.method",
             "rpc.status_code",
-            "rpc.response.status_code",
             "error.type",
             "error.class",
             "streaming",

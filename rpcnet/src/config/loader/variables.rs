@@ -11,7 +11,7 @@ const OTHERS: [&str; 7] = [
     "RPCNET_TOKEN",      // for the `rpcnet` command
     "RPCNET_LOCK",       // for the macro
     "RPCNET_PORTABLE",   // for the build script
-    "RPCNET_URL",        // the repository, in released installation instructions
+    "RPCNET_URL",        // for the user's installation scripts
 ];
 
 /// Returns the settings of `section` from the environment variables named `RPCNET_<SECTION>_<KEY>`.

@@ -3,7 +3,7 @@
 //! The caller's user can correct the first. Only the last can mean that the programs have different versions.
 
 use super::decode::DecodeError;
-use crate::{InvalidArgument, wire::peer_text::printable};
+use crate::wire::{InvalidArgument, peer_text::printable};
 
 /// The error of a decoder.
 pub(super) trait Undecodable: std::error::Error + Send + Sync + 'static {

@@ -30,7 +30,7 @@ use serde::{Serialize, de::DeserializeOwned};
 /// let vector = Tensor::from(matrix.to_vec());
 /// assert_eq!(vector.shape(), [6]);
 /// assert_eq!(vector.reshape([2, 3])?, matrix);
-/// # Ok::<(), rpcnet::ShapeError>(())
+/// # Ok::<(), rpcnet::models::ShapeError>(())
 /// ```
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Tensor<T> {

@@ -62,7 +62,7 @@ async fn client_takes_the_place_of_the_struct() {
 
 #[tokio::test]
 async fn only_public_async_methods_are_served() {
-    let names = Vec::from_iter(AccountsMethods::SERVICE.methods().iter().map(rpcnet::Method::full_name));
+    let names = Vec::from_iter(AccountsMethods::SERVICE.methods().iter().map(rpcnet::services::Method::full_name));
     assert_eq!(names, ["Accounts.deposit", "Accounts.balance", "Accounts.names"]);
     assert!(AccountsMethods::balance.is_idempotent());
 

@@ -80,7 +80,7 @@ async fn clients_run_the_named_body_of_a_local_method() {
         assert!(tickets.is_small(2, 9, false));
         assert_eq!(tickets.origin().await.expect("a response"), "default");
     }
-    let served = Vec::from_iter(TicketsMethods::SERVICE.methods().iter().map(rpcnet::Method::full_name));
+    let served = Vec::from_iter(TicketsMethods::SERVICE.methods().iter().map(rpcnet::services::Method::full_name));
     assert_eq!(served, ["Tickets.count", "Tickets.issued"]);
 }
 

@@ -35,7 +35,7 @@ impl Shelf {
 #[tokio::test]
 async fn options_apply_if_their_condition_holds() {
     assert_eq!(Shelf.count().await.expect("a response"), 0);
-    let facts = |method: rpcnet::Method| (method.full_name(), method.is_idempotent());
+    let facts = |method: rpcnet::services::Method| (method.full_name(), method.is_idempotent());
     assert_eq!(facts(StockMethods::count), ("Stock.count", true));
     assert_eq!(facts(StockMethods::remove), ("Stock.take", false));
     assert_eq!(facts(ShelfMethods::count), ("Shelf.count", true));

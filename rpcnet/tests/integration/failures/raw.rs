@@ -24,7 +24,7 @@ impl RawClient {
     pub async fn connect(table: &Table<Client>) -> Self {
         let (server, way) = table.server.as_ref().expect("there is one over a carrier");
         #[cfg(feature = "tcp")]
-        if way.carrier != rpcnet::Carrier::Quic {
+        if way.carrier != rpcnet::transport::Carrier::Quic {
             return Self::Qmux(Box::new(match way.is_reverse {
                 true => QmuxClient::accept(way, server).await,
                 false => QmuxClient::connect(way, server, &table.identity).await,

@@ -115,7 +115,7 @@ async fn spans_have_the_result_of_the_call() {
     let channel = InProcess::new(KindsServer::new(MyKinds::default())).with_interceptor(TraceCalls::default());
     let client = KindsClient::new(channel);
     client.user().await.expect("a name");
-    assert_eq!((fields.count("rpc.method=Kinds.user"), fields.count("rpc.response.status_code=OK")), (1, 1));
+    assert_eq!((fields.count("rpc.method=Kinds.user"), fields.count("rpc.status_code=OK")), (1, 1));
     client.fail().await.expect_err("as requested");
     assert_eq!(fields.count("error.type=APPLICATION"), 1);
     assert!(poll_immediate(client.wait()).await.is_none(), "dropped while the handler waits");

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use rpcnet::Carrier;
+use rpcnet::transport::Carrier;
 
 /// The way by which a caller reaches the first server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,8 +3,8 @@
 use std::{future::ready, io, path::PathBuf, sync::Arc};
 
 use rpcnet::{
-    AnyChannel, Carrier, Channel, Client, InProcess, PeerIdentity, Server, ServerBuilder, ServerConfig,
-    ServerConfigBuilder, Service, Target, metrics::CallMetrics,
+    AnyChannel, Channel, Client, InProcess, PeerIdentity, Server, ServerBuilder, ServerConfig, ServerConfigBuilder,
+    Service, Target, metrics::CallMetrics, transport::Carrier,
 };
 use rpcnet_cluster::{ClusterClient, StaticWorkers, WorkerInfo};
 use tempfile::TempDir;

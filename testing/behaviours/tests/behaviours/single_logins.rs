@@ -5,8 +5,8 @@ use std::{net::SocketAddr, sync::Arc};
 use futures::{Stream, StreamExt, stream};
 use parking_lot::Mutex;
 use rpcnet::{
-    CallError, Channel, Client, ConnectionState, Context, Credentials, ErrorKind, RpcError, Server, ServerBuilder,
-    User, health::HealthClient, interceptors::Call, reflection::ReflectionClient,
+    CallError, Channel, Client, Context, Credentials, ErrorKind, RpcError, Server, ServerBuilder, User,
+    channels::ConnectionState, health::HealthClient, interceptors::Call, reflection::ReflectionClient,
 };
 use rpcnet_cluster::{DialIn, DialInWorkers};
 use rpcnet_grpc::{GrpcGateway, Proto};

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use futures::{Stream, StreamExt, future::try_join_all, stream, stream::FuturesUnordered};
 use rpcnet::{
-    CallError, Client, ClientConfigBuilder, ErrorKind, Executed, JsonClient, Metadata, RoutedCall, RpcError, Server,
-    Streaming,
+    CallError, Client, ClientConfigBuilder, ErrorKind, Executed, JsonClient, Metadata, RpcError, Server, Streaming,
+    channels::RoutedCall,
 };
 use rpcnet_cluster::{ClusterChannel, ClusterClient, DialIn, DialInWorkers};
 

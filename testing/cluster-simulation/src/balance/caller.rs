@@ -7,9 +7,9 @@ use super::{
     system::{OwnCounts, System},
     workers::SimulatedWorker,
 };
-use rpcnet_cluster::balance::{
-    Balancer, CandidateOptions, Candidates, Hedging, LoadReport, OutlierDetector, PickRequest, RetryBudget,
-    TriedWorkers, Worker, WorkerInfo, WorkerTracker,
+use rpcnet_cluster::{
+    __internal::{CandidateOptions, Hedging, LoadReport, OutlierDetector, RetryBudget, TriedWorkers, WorkerTracker},
+    balance::{Balancer, Candidates, PickRequest, Worker, WorkerInfo},
 };
 use rpcnet_membership::{Time, random::Random};
 

@@ -11,7 +11,7 @@ use super::{
 };
 
 use crate::Quantiles;
-use rpcnet_cluster::balance::{CallOutcome, TimedCall, TriedWorkers};
+use rpcnet_cluster::__internal::{CallOutcome, TimedCall, TriedWorkers};
 use rpcnet_membership::{Time, random::Random};
 
 /// The parameters of a simulation.

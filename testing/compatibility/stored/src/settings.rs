@@ -2,7 +2,10 @@
 
 use std::{fmt::Debug, path::PathBuf, time::Duration};
 
-use rpcnet::{CipherSuite, ClientConfig, CongestionController, ServerConfig};
+use rpcnet::{
+    ClientConfig, ServerConfig,
+    transport::{CipherSuite, CongestionController},
+};
 use rpcnet_cluster::{
     ClusterClient, ClusterConfig, FailureDetectorConfig, Keyring, LoadBalancingStrategy, Profile, StaticWorkers,
     balance::Subset,

@@ -9,7 +9,8 @@ use std::{
 
 use parking_lot::Mutex;
 use rpcnet::{
-    Channel, ConnectionState, Credentials, Identity, User,
+    Channel, Credentials, Identity, User,
+    channels::ConnectionState,
     interceptors::{Call, SendBearerToken},
     prelude::*,
     stream,

@@ -21,7 +21,7 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
         && let Ok(item) = source.parse::<TokenStream>()
     {
         let options: TokenStream = r#"lock = "schema.lock""#.parse().expect("valid tokens");
-        let _ = rpcnet_codegen::expand(options.clone(), item.clone(), |_| Some(lock.to_owned()));
+        let _ = rpcnet_codegen::expand(options.clone(), item.clone(), |_| Ok(Some(lock.to_owned())));
         let _ = rpcnet_codegen::expand_in_editor(options, item);
     }
     // The library keeps the text of all parsed tokens.

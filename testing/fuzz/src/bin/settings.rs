@@ -12,7 +12,7 @@ mod url;
 
 use std::{fs, sync::LazyLock};
 
-use rpcnet::{__config::Value, ClientConfig, IpAndPort, ServerConfig, Target, interceptors::TraceContext};
+use rpcnet::{__config::Value, ClientConfig, ServerConfig, Target, interceptors::TraceContext, transport::IpAndPort};
 use rpcnet_cluster::{ClusterConfig, ClusterKey, ClusterSnapshot, Filter, Seed};
 use tempfile::NamedTempFile;
 

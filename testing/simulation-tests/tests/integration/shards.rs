@@ -5,8 +5,8 @@ use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
 use futures::future::join_all;
 use rpcnet::{ErrorKind, Executed, Server};
 use rpcnet_cluster::{
-    ClusterChannel, ClusterClient, ClusterConfig, ClusterEvent, ClusterKey, ClusterMembership, NodeId, Quorum,
-    ServerBuilderExt, TestCluster, TestClusterBuilder, Voters, key_owners, membership::random::Random,
+    __internal::membership::random::Random, ClusterChannel, ClusterClient, ClusterConfig, ClusterEvent, ClusterKey,
+    ClusterMembership, NodeId, Quorum, ServerBuilderExt, TestCluster, TestClusterBuilder, Voters, key_owners,
 };
 use tokio::time::{Instant, sleep};
 

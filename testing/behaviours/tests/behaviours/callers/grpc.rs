@@ -9,7 +9,7 @@ use http_body_util::{BodyExt, StreamBody};
 use hyper::{body::Frame, client::conn::http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use prost::Message;
-use rpcnet::{ErrorClass, ErrorKind, Executed, ServerChannel, ServerConfig};
+use rpcnet::{ErrorClass, ErrorKind, Executed, ServerConfig, channels::ServerChannel};
 use rpcnet_grpc::{GrpcGateway, Proto};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;

@@ -15,7 +15,7 @@ mod sizes;
 mod slots;
 
 use futures::future::LocalBoxFuture;
-use rpcnet::{Carrier, Context};
+use rpcnet::{Context, transport::Carrier};
 
 use crate::{
     columns::{Column, Entrance, Start},
