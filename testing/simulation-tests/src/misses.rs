@@ -37,7 +37,7 @@ pub enum MissKind {
     Memory,
     /// The slowest round of the light client, as a multiple of its round alone.
     Slowdown,
-    /// The calls that fail beyond those of the reference, as a percentage of all calls.
+    /// The failed calls beyond the reference's, as a percentage of all calls.
     FailedCalls,
     /// The seconds for which calls fail after the reference has recovered.
     Lag,

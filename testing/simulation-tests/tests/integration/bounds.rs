@@ -1,5 +1,4 @@
-//! Runs the scenarios `ordinary` and `heavy`. Their seeds, and those of other tests that use this module, may miss only
-//! the bounds that `known-misses.txt` lists.
+//! Runs the scenarios `ordinary` and `heavy`, and lets a seed miss only the bounds that `known-misses.txt` lists.
 
 use std::{env, fs};
 
@@ -40,7 +39,7 @@ fn check_listed_seeds(scenario: Scenario, run: fn(u64) -> Findings) {
 
 /// Runs the seeds, and panics after a fault, or after a miss that the list does not cover.
 #[expect(clippy::print_stdout, reason = "`--nocapture` shows the lines that can be lowered")]
-pub fn check(scenario: Scenario, seeds: &[u64], run: fn(u64) -> Findings) {
+pub(crate) fn check(scenario: Scenario, seeds: &[u64], run: fn(u64) -> Findings) {
     let (mut failures, mut found) = (Vec::new(), Vec::new());
     for (seed, Findings { faults, misses }) in on_all_cores(seeds, run) {
         failures.extend(faults.iter().map(|fault| format!("SIMULATION_SEED={seed}: {fault}")));
@@ -55,7 +54,7 @@ pub fn check(scenario: Scenario, seeds: &[u64], run: fn(u64) -> Findings) {
 }
 
 /// Returns a failure with the lines for the list, unless the list covers all these misses.
-pub fn unlisted(found: &[Entry]) -> Option<String> {
+pub(crate) fn unlisted(found: &[Entry]) -> Option<String> {
     let list = list();
     let lines = Vec::from_iter(found.iter().filter(|entry| !entry.is_covered_by(&list)).map(Entry::to_string));
     (!lines.is_empty()).then(|| {
