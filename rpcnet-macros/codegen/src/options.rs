@@ -26,6 +26,8 @@ pub(crate) struct ServiceOptions {
     /// `lock = "schema.lock"`: the lock file, which describes the version of the service that existing clients use. The
     /// path is relative to the root of the crate.
     pub(crate) lock: Option<LitStr>,
+    /// `accept_loss = "Type.field"` or `accept_loss("Type.field", ..)`: the fields that need not arrive.
+    pub(crate) accept_loss: Vec<LitStr>,
     /// `blocking`: a client that needs no runtime is generated, too.
     pub(crate) blocking: bool,
     /// `client = "Name"`, `server = "Name"` etc.: names for the generated items.
@@ -115,7 +117,8 @@ pub(crate) const METHOD_OPTIONS: [&str; 11] = [
     "stream",
     "timeout",
 ];
-const SERVICE_OPTIONS: [&str; 13] = [
+const SERVICE_OPTIONS: [&str; 14] = [
+    "accept_loss",
     "allow",
     "api",
     "blocking",
@@ -150,6 +153,7 @@ impl ServiceOptions {
             match key {
                 "name" => options.name = wire_name(&meta, key, "shop.Orders", errors),
                 "allow" => options.allow = callers(&meta, key, errors),
+                "accept_loss" => options.accept_loss = lost_fields(&meta, key, errors),
                 "blocking" => options.blocking = flag(&meta, key, "rpcnet::service", errors).is_some(),
                 "crate" => options.runtime = path(&meta, key, errors),
                 "error" => {
@@ -414,17 +418,31 @@ fn duration(meta: &Meta, key: &str, errors: &mut Errors) -> Option<Duration> {
     }
 }
 
-/// Parses `allow = "name"` and `allow("name", "name")`. Without a valid name, the service is refused, so that no method
-/// is open to everyone by mistake.
-fn callers(meta: &Meta, key: &str, errors: &mut Errors) -> Vec<LitStr> {
-    let names: Vec<LitStr> = match meta {
+/// Parses `key = "text"` and `key("text", "text")`. Returns no strings for any other form.
+fn strings(meta: &Meta) -> Vec<LitStr> {
+    match meta {
         Meta::List(list) => {
-            let names = list.parse_args_with(Punctuated::<LitStr, Token![,]>::parse_terminated);
-            names.map(|names| names.into_iter().collect()).unwrap_or_default()
+            let strings = list.parse_args_with(Punctuated::<LitStr, Token![,]>::parse_terminated);
+            strings.map(|strings| strings.into_iter().collect()).unwrap_or_default()
         }
         Meta::NameValue(pair) => string_literal(&pair.value).cloned().into_iter().collect(),
         Meta::Path(_) => Vec::new(),
-    };
+    }
+}
+
+fn lost_fields(meta: &Meta, key: &str, errors: &mut Errors) -> Vec<LitStr> {
+    let fields = strings(meta);
+    if fields.is_empty() {
+        errors
+            .at(meta, format!("`{key}` needs the name of each field: write, for example, `{key}(\"User.password\")`"));
+    }
+    fields
+}
+
+/// Parses `allow = "name"` and `allow("name", "name")`. Without a valid name, the service is refused, so that no method
+/// is open to everyone by mistake.
+fn callers(meta: &Meta, key: &str, errors: &mut Errors) -> Vec<LitStr> {
+    let names = strings(meta);
     if names.is_empty() {
         errors.at(meta, format!("`{key}` needs the name of a caller: write `{key} = \"spiffe://prod/billing\"`"));
     }

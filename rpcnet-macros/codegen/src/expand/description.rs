@@ -5,7 +5,7 @@ use quote::{format_ident, quote};
 use syn::ext::IdentExt;
 use syn::{Attribute, Expr, ExprLit, Lit, Meta};
 
-use super::Context;
+use super::{Context, Reader, server};
 use crate::names::generated;
 
 /// Generates the input of `methods!` with the name of the service, its methods, and their documentation.
@@ -20,13 +20,31 @@ pub(super) fn expand(context: &Context<'_>) -> TokenStream {
         let documentation = documentation(&method.attributes.docs);
         quote!(#(#cfgs)* #ident = #documentation)
     });
+    let accepted_losses = &service.options.accept_loss;
+    let is_implemented = is_implemented(context);
     quote! {
         const NAME: &str = #name;
         const DOCUMENTATION: &str = #own;
         enum #types {
             #(#methods,)*
         }
+        #(const ACCEPTED_LOSS: &str = #accepted_losses;)*
+        #is_implemented
     }
+}
+
+/// Generates the constant that says whether a client can take the place of a local implementation of the trait.
+fn is_implemented(context: &Context<'_>) -> Option<TokenStream> {
+    let Context { service, private, allows, reader, .. } = context;
+    let implement = service.implement().filter(|_| *reader != Reader::Editor)?;
+    // Only rustc knows whether the bounds of an implementation hold. The client's own type may be in another file.
+    let value = if implement.remote {
+        let bound = server::bound(context);
+        quote!(#private::remote_implements!(#bound))
+    } else {
+        implement.client.then(|| quote!(true))?
+    };
+    Some(quote!(#(#allows)* const IS_IMPLEMENTED: bool = #value;))
 }
 
 /// Generates a call of `lock!`, which defines the test that compares the service with its lock file.

@@ -66,7 +66,7 @@ pub(super) fn expand(context: &Context<'_>) -> TokenStream {
 }
 
 /// Returns the trait as the bound of a handler.
-fn bound(context: &Context<'_>) -> TokenStream {
+pub(super) fn bound(context: &Context<'_>) -> TokenStream {
     let Context { service, names, private, .. } = context;
     let name = at_attribute(&names.service);
     let sent = service.sent_for_open_error();

@@ -18,7 +18,7 @@ pub const fn Users() -> ::rpcnet::__private::ServiceTrait<UsersMethods> {
 ::rpcnet::__private::methods! {
     #[doc = " The descriptors of the methods of [`Users`]."] pub struct UsersMethods;
     const NAME : & str = "Users"; const DOCUMENTATION : & str = ""; enum __Users { find =
-    "", }
+    "", } const IS_IMPLEMENTED : bool = ::rpcnet::__private::remote_implements!(Users);
 }
 impl UsersMethods {
     /// The descriptor of `Users.find`.

@@ -1,5 +1,5 @@
 /// Takes orders.
-#[rpcnet::service(name = "shop.Orders", allow = "gateway.example.com")]
+#[rpcnet::service(name = "shop.Orders", allow = "gateway.example.com", accept_loss("Order.note", "Order.id"))]
 pub(crate) trait Orders: std::fmt::Debug {
     /// Counts what is in stock.
     ///

@@ -48,7 +48,8 @@ pub(crate) trait Orders: std::fmt::Debug + ::rpcnet::__private::Send + ::rpcnet:
     OrdersMethods; const NAME : & str = "shop.Orders"; const DOCUMENTATION : & str =
     "Takes orders."; enum __Orders { count =
     "Counts what is in stock.\n\nThe call has no side effects.", place_order = "", order
-    = "The old way.", #[cfg(feature = "returns")] take_back = "", }
+    = "The old way.", #[cfg(feature = "returns")] take_back = "", } const ACCEPTED_LOSS :
+    & str = "Order.note"; const ACCEPTED_LOSS : & str = "Order.id";
 }
 impl OrdersMethods {
     /// The descriptor of `shop.Orders.count`.

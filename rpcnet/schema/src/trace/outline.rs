@@ -17,6 +17,10 @@ pub struct Outline {
     /// An entry for each [root](ServiceDescription::roots), or none at all.
     #[cfg(feature = "schemars")]
     pub json_schemas: Vec<Option<JsonSchemaOf>>,
+    /// The fields of the service's option `accept_loss`.
+    pub accepted_losses: Vec<&'static str>,
+    /// Whether a client can take the place of a local implementation of the trait.
+    pub is_implemented: bool,
 }
 
 impl Outline {
@@ -27,6 +31,8 @@ impl Outline {
             round_trips: Vec::new(),
             #[cfg(feature = "schemars")]
             json_schemas: Vec::new(),
+            accepted_losses: Vec::new(),
+            is_implemented: false,
         }
     }
 

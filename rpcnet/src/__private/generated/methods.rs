@@ -13,6 +13,8 @@ macro_rules! __methods {
         enum $methods:ident {
             $($(#[$cfg:meta])* $method:ident = $method_documentation:literal,)*
         }
+        $(const ACCEPTED_LOSS: &str = $accepted_loss:literal;)*
+        $($(#[$lint:meta])* const IS_IMPLEMENTED: bool = $is_implemented:expr;)?
     ) => {
         $(#[$attribute])*
         // An `allow` would be an error under `forbid`, even if the struct is not exported and passes the lint
@@ -47,9 +49,28 @@ macro_rules! __methods {
 
         $crate::__register_errors!(for $table: $($(#[$cfg])* [$methods::$method, 0])*);
         $crate::__describe!(
-            for $table: $name, $documentation $(, $(#[$cfg])* [$methods::$method, 0]: $method_documentation)*
+            for $table: $name, $documentation $(, $(#[$cfg])* [$methods::$method, 0]: $method_documentation)*;
+            accept_loss($($accepted_loss),*);
+            $($(#[$lint])* is_implemented($is_implemented);)?
         );
     };
+}
+
+/// Returns whether `Remote` implements a trait. An inherent constant applies only if the bounds of its `impl` hold.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __remote_implements {
+    ($service:path) => {{
+        struct __Probe<__T>(::core::marker::PhantomData<__T>);
+        impl<__T: $service> __Probe<__T> {
+            const IMPLEMENTS: ::core::primitive::bool = true;
+        }
+        trait __Otherwise {
+            const IMPLEMENTS: ::core::primitive::bool = false;
+        }
+        impl<__T> __Otherwise for __Probe<__T> {}
+        <__Probe<$crate::__private::Remote<$crate::Client>>>::IMPLEMENTS
+    }};
 }
 
 /// Defines aliases of `Classify`, each with the constant that says whether its type is a `Result`. rust-analyzer evaluates
