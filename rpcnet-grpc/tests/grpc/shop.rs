@@ -134,7 +134,10 @@ impl MyShop {
             "panic" => panic!("secret"),
             "late" => context.insert_response_metadata("trailer-late", "yes").expect("room"),
             "wait" => drop(self.is_released.subscribe().wait_for(|is_released| *is_released).await),
-            "drain" => context.draining().await,
+            "drain" => {
+                context.draining().await;
+                context.mark_stream_complete();
+            }
             _ => {}
         }
         Ok(Note { text })

@@ -299,6 +299,51 @@ async fn handlers_can_detect_a_shutdown_and_end_early() {
         server.shutdown(PATIENT).await
     });
     assert_eq!(poll.expect("a response"), "true");
-    assert!(subscription.next().await.is_none(), "the stream ended normally");
+    let error = subscription.next().await.expect("the cut is reported").expect_err("no further item");
+    assert_eq!(error.kind(), ErrorKind::Connection, "{error}");
     assert_eq!(ended, ShutdownOutcome::Complete);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stream_that_has_noticed_a_shutdown_is_complete_only_if_its_handler_says_so() {
+    let monitor = std::sync::Arc::new(std::sync::OnceLock::<rpcnet::ServerMonitor>::new());
+    let of_handler = monitor.clone();
+    let server = Server::builder(development().build().expect("a valid configuration"))
+        .register_streaming("rows", move |mut requests| {
+            let monitor = of_handler.get().expect("a started server").clone();
+            async move {
+                let way = requests.next().await.expect("a request")?;
+                let context = Context::current().expect("a handler has a context");
+                Ok(rpcnet::stream::once(async move {
+                    let other_task = monitor.clone();
+                    tokio::spawn(async move { other_task.draining().await }).await.expect("no panic");
+                    match &*way {
+                        b"monitor" => monitor.draining().await,
+                        b"flag" => assert!(context.is_draining()),
+                        b"task" => tokio::spawn(context.draining()).await.expect("no panic"),
+                        b"complete" => {
+                            context.draining().await;
+                            context.mark_stream_complete();
+                        }
+                        _ => {}
+                    }
+                    Ok(way)
+                }))
+            }
+        })
+        .start()
+        .await
+        .expect("a free port");
+    monitor.get_or_init(|| server.monitor());
+    let client = raw_client(&server).await;
+    let mut streams = Vec::new();
+    for (way, is_cut) in [("monitor", true), ("flag", true), ("task", true), ("complete", false), ("unaware", false)] {
+        let rows = client.call_streaming("rows", rpcnet::stream::iter([way.into()])).await.expect("a stream");
+        streams.push((way, is_cut, rows));
+    }
+    server.start_draining();
+    for (way, is_cut, mut rows) in streams {
+        assert_eq!(rows.next().await.expect("an item").expect("no failure"), way);
+        assert_eq!(rows.next().await.map(|end| end.is_err()), is_cut.then_some(true), "{way}");
+    }
 }

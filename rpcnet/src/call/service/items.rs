@@ -101,7 +101,7 @@ impl<St: Stream<Item = R>, R> Future for SendItems<St, R> {
                         return Poll::Pending;
                     };
                     let encode = |item| writer.encode(|out| (this.encode)(item, this.lists, out), *this.item_bytes_max);
-                    if let Err(reply) = item.map_or_else(|| Err(Reply::status(Status::Ok, "")), encode) {
+                    if let Err(reply) = item.map_or_else(|| Err(end_of_stream()), encode) {
                         writer.finish();
                         return Poll::Ready(reply);
                     }
@@ -122,6 +122,14 @@ impl<St: Stream<Item = R>, R> Future for SendItems<St, R> {
                 }
             }
         }
+    }
+}
+
+/// Returns the reply for a stream that has no further item.
+fn end_of_stream() -> Reply {
+    match Context::is_stream_cut() {
+        true => Reply::status(Status::Stopped, "it has ended the stream to shut down: call again"),
+        false => Reply::status(Status::Ok, ""),
     }
 }
 

@@ -85,6 +85,7 @@ pub(crate) fn table() -> Vec<Row> {
         row!(slots::call_expires_in_the_queue, NEEDS_SLOTS).spoiling_rig(),
         row!(slots::stream_expires_in_the_queue, NEEDS_SLOTS, NEEDS_DEADLINES).spoiling_rig(),
         row!(shutdown::worker_completes_its_calls, NEEDS_SERVER).spoiling_rig(),
+        row!(shutdown::stream_that_a_drain_has_cut_fails, NEEDS_SERVER).spoiling_rig(),
         row!(shutdown::director_completes_its_calls, NEEDS_DIRECTOR).spoiling_rig(),
         row!(login::handler_learns_the_user_of_each_token, NEEDS_SERVER).with_login(Login::Token),
         row!(login::call_without_a_user_is_refused, NEEDS_SERVER).with_login(Login::Token),
