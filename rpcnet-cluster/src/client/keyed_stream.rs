@@ -19,9 +19,9 @@ use super::{
 };
 use crate::{NodeId, balance::Worker};
 
-/// How long a stream that cannot move may wait for an item after its key has moved. A download thus completes, as a
-/// call does, and a subscription that hears nothing any more ends.
-const GRACE: Duration = Duration::from_secs(10);
+/// How long a stream that cannot move, and has no deadline, continues after its key has moved. A short download thus
+/// completes, and a subscription that would miss its messages ends.
+const GRACE: Duration = Duration::from_secs(30);
 
 /// A stream that was sent to the owner of a key.
 pub(super) struct KeyedStream {
@@ -74,7 +74,10 @@ impl StreamKey for KeyedStream {
                 self.wait_for(Self::rival).await;
                 let _ = timeout(GRACE, pending::<()>()).await;
                 if let Some(owner) = self.rival(&self.group.snapshot()) {
-                    let message = format!("stream ended: its key has a new owner, {owner}; call again to follow it");
+                    let message = format!(
+                        "stream ended: its key has a new owner, {owner}; call again to follow it, or give a long \
+                         download a timeout"
+                    );
                     return RpcError::of_channel(ErrorKind::Connection, Executed::Yes, message);
                 }
             }

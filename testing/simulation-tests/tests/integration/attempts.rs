@@ -189,7 +189,7 @@ fn other_stream_ends_when_its_key_has_a_new_owner() {
         let mut names = rooms.watch_once().await?;
         assert_eq!(names.try_next().await?, Some(substitute));
         cluster.restart(&owner).await;
-        assert!(timeout(9 * SECOND, names.next()).await.is_err(), "an item may still follow");
+        assert!(timeout(29 * SECOND, names.next()).await.is_err(), "an item may still follow");
         let error = timeout(10 * SECOND, names.try_next()).await?.expect_err("the key has moved");
         assert!(error.to_string().contains(&format!("its key has a new owner, {owner}")), "{error}");
         assert_eq!(rooms.watch_once().await?.try_next().await?, Some(owner));
@@ -201,10 +201,25 @@ fn other_stream_ends_when_its_key_has_a_new_owner() {
 fn download_by_key_completes_at_its_former_owner() {
     run(async |cluster, _| {
         let (rooms, owner, _) = without_owner(&cluster).await?;
-        let parts = rooms.download(5).await?;
+        let parts = rooms.download(3).await?;
         cluster.restart(&owner).await;
-        assert_eq!(parts.try_collect::<Vec<_>>().await?, [0, 1, 2, 3, 4]);
+        assert_eq!(parts.try_collect::<Vec<_>>().await?, [0, 1, 2]);
         assert_eq!(rooms.name().await?, owner);
+        Ok(())
+    });
+}
+
+#[test]
+fn stream_that_keeps_sending_stays_at_a_former_owner_only_with_a_timeout() {
+    run(async |cluster, _| {
+        let (rooms, owner, _) = without_owner(&cluster).await?;
+        let unlimited = rooms.download(15).await?.try_collect::<Vec<_>>();
+        let limited = rooms.with_timeout(3600 * SECOND).download(15).await?.try_collect::<Vec<_>>();
+        cluster.restart(&owner).await;
+        let (unlimited, limited) = tokio::join!(unlimited, limited);
+        let error = unlimited.expect_err("the key has moved").to_string();
+        assert!(error.contains("give a long download a timeout"), "{error}");
+        assert_eq!(limited?, Vec::from_iter(0..15));
         Ok(())
     });
 }
