@@ -157,7 +157,7 @@ impl Record {
         let omitted = Omitted { version: self.version, digest: self.details_digest() };
         Self {
             version: 0,
-            tags: Tags::default(),
+            tags: Tags::OMITTED,
             unknown: Box::default(),
             omitted: Some(Box::new(omitted)),
             ..self.clone()
@@ -234,6 +234,7 @@ impl Record {
         };
         if flags & OMITTED != 0 {
             record.version = 0;
+            record.tags = Tags::OMITTED;
             record.omitted = Some(Box::new(Omitted { version, digest: reader.array()? }));
         } else {
             record.tags = Tags::decode(reader.bytes()?)?;

@@ -9,8 +9,8 @@ use super::wire::{Malformed, Reader, Writer};
 /// Stored in their encoded form, because a node stores the tags of thousands of others and rarely reads them. Limited
 /// to [`Tags::MAX_BYTES`] bytes. Up to 512 bytes are sent by gossip. Each node fetches larger tags over a reliable
 /// connection.
-#[derive(Clone, Default, PartialEq, Eq)]
-pub struct Tags(Box<[u8]>);
+#[derive(Clone, PartialEq, Eq)]
+pub struct Tags(Option<Box<[u8]>>);
 
 /// An invalid tag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -37,6 +37,15 @@ impl Tags {
     /// Maximum size of tags that are sent by gossip.
     pub(crate) const MAX_GOSSIPED_BYTES: usize = 512;
 
+    /// Stands for large tags that this node has not fetched.
+    pub(crate) const OMITTED: Self = Self(None);
+
+    /// Returns `false` for the large tags of another node, until they have been fetched. Such tags appear empty, and
+    /// match only the empty filter.
+    pub fn have_arrived(&self) -> bool {
+        self.0.is_some()
+    }
+
     /// Creates tags from names and values. For many tags, this is much faster than [`with`](Self::with).
     ///
     /// # Errors
@@ -54,13 +63,13 @@ impl Tags {
 
     /// Returns all tags, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
-        let mut reader = Reader::new(&self.0);
+        let mut reader = Reader::new(self.as_bytes());
         std::iter::from_fn(move || read_tag(&mut reader).ok())
     }
 
     /// Returns the encoded size in bytes.
     pub fn encoded_len(&self) -> usize {
-        self.0.len()
+        self.as_bytes().len()
     }
 
     /// Returns a copy with `name` set to `value`.
@@ -81,18 +90,18 @@ impl Tags {
         if encoded.len() > Self::MAX_BYTES {
             return Err(TagError::TooLarge { bytes: encoded.len() });
         }
-        Ok(Self(encoded))
+        Ok(Self(Some(encoded)))
     }
 
     /// Returns a copy without the tag `name`.
     #[must_use]
     pub fn without(&self, name: &str) -> Self {
         let tags: Vec<_> = self.iter().filter(|(candidate, _)| *candidate != name).collect();
-        Self(encode(&tags))
+        Self(Some(encode(&tags)))
     }
 
     pub(crate) fn as_bytes(&self) -> &[u8] {
-        &self.0
+        self.0.as_deref().unwrap_or_default()
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
@@ -108,7 +117,13 @@ impl Tags {
             }
             last = name;
         }
-        Ok(Self(bytes.into()))
+        Ok(Self(Some(bytes.into())))
+    }
+}
+
+impl Default for Tags {
+    fn default() -> Self {
+        Self(Some(Box::default()))
     }
 }
 

@@ -16,7 +16,8 @@ use crate::{NodeId, Tags, balance::Worker};
 /// | `gpu` | that have a tag `gpu` with any value |
 /// | `!gpu` | that have no tag `gpu` |
 ///
-/// Spaces around names and values are ignored. An empty filter matches every node.
+/// Spaces around names and values are ignored. An empty filter matches every node. No other filter matches a node whose
+/// tags have not [arrived](Tags::have_arrived).
 ///
 /// ```
 /// use rpcnet_cluster::{Filter, Tags};
@@ -84,7 +85,7 @@ impl Filter {
 
     /// Returns whether a node with these tags matches.
     pub fn matches(&self, tags: &Tags) -> bool {
-        self.terms.iter().all(|term| term.matches(tags.get(&term.name)))
+        self.terms.iter().all(|term| tags.have_arrived() && term.matches(tags.get(&term.name)))
     }
 
     /// Returns a filter that also requires the tag `name` to be `value`.

@@ -1,7 +1,7 @@
 //! Tests of the bulk exchange: joining through an RPC address, fetching state, and rejecting unauthenticated requests.
 
 use rpcnet::{Client, ErrorKind};
-use rpcnet_cluster::{ClusterMembership, ServerBuilderExt as _};
+use rpcnet_cluster::{ClusterConfig, ClusterMembership, Filter, Profile, ServerBuilderExt as _};
 
 use crate::common::{all_alive, config, id, key, keyless, network, serve, start, until, within};
 
@@ -27,6 +27,22 @@ fn large_tags_are_exchanged_over_quic() {
         let seen =
             seed.wait_until(|view| view.known_node(&id("node")).is_some_and(|node| node.tags.get("large").is_some()));
         within("the tag", seen).await.expect("the node runs");
+    });
+}
+
+#[test]
+fn node_whose_tags_have_not_arrived_matches_only_the_empty_filter() {
+    network::run(async {
+        // With a key and without a client, this node cannot fetch large tags.
+        let seed =
+            start(ClusterConfig::builder().with_node_id("seed").with_profile(Profile::Local).with_key(key(1))).await;
+        let node = config("node").with_tag("zone", "us").with_tag("large", "x".repeat(600));
+        let _node = start(node.with_seeds([seed.to_seed().to_string()])).await;
+        all_alive(&seed, 2).await;
+        let tags = seed.view().known_node(&id("node")).expect("a member").tags.clone();
+        for (filter, matches) in [("", true), ("zone!=us", false), ("!zone", false), ("zone=us", false)] {
+            assert_eq!(filter.parse::<Filter>().expect("valid").matches(&tags), matches, "{filter}");
+        }
     });
 }
 
