@@ -71,16 +71,17 @@ impl DialIn {
         self
     }
 
-    /// Sets the metadata of the registrations, such as a token for the directors' interceptors (default: none).
+    /// Adds metadata to the registrations, such as a token for the directors' interceptors (default: none).
     pub fn with_metadata(self, metadata: Metadata) -> Self {
         self.with_metadata_from(move || metadata.clone())
     }
 
-    /// Sets a function that returns the metadata of each registration, such as a token that expires. The worker
+    /// Adds a function that returns metadata for each registration, such as a token that expires. The worker
     /// registers on each connection, and again when the result changes. The function runs every 5 s, and must not
     /// block.
     pub fn with_metadata_from(mut self, metadata: impl Fn() -> Metadata + Send + Sync + 'static) -> Self {
-        self.metadata = Box::new(metadata);
+        let earlier = self.metadata;
+        self.metadata = Box::new(move || earlier().merged(metadata()));
         self
     }
 

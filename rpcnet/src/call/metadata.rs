@@ -281,6 +281,19 @@ impl Metadata {
         self.entries.is_none()
     }
 
+    /// Returns these entries and those of `later`, which win. A request checks the limits when it is sent.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn merged(&self, later: Self) -> Self {
+        if self.is_empty() {
+            return later;
+        }
+        let earlier = self.entries().iter().filter(|entry| later.find(&entry.name).is_none());
+        let mut entries: Vec<_> = earlier.chain(later.entries()).cloned().collect();
+        entries.sort_by(|one, other| one.name.cmp(&other.name));
+        Self { entries: Some(Arc::new(entries)) }
+    }
+
     /// Adds the propagated entries of the calling handler's metadata. The values of `self` take precedence,
     /// except that its baggage gets only the room that the others leave.
     ///
@@ -307,8 +320,12 @@ impl Metadata {
     #[inline]
     pub(crate) fn encode_request(&self) -> Result<Bytes, RpcError> {
         match self.encode() {
-            field if field.len() <= Self::MAX_BYTES => Ok(field),
-            _ => Err(refused(format!("the metadata exceeds {} bytes: send only some entries", Self::MAX_BYTES))),
+            field if field.len() <= Self::MAX_BYTES && self.len() <= Self::MAX_ENTRIES => Ok(field),
+            _ => Err(refused(format!(
+                "the metadata exceeds {} bytes or {} entries: send only some entries",
+                Self::MAX_BYTES,
+                Self::MAX_ENTRIES
+            ))),
         }
     }
 
@@ -469,6 +486,19 @@ mod tests {
             metadata.insert(*name, Bytes::copy_from_slice(value.as_bytes())).expect("fits");
         }
         metadata
+    }
+
+    #[test]
+    fn merging_keeps_earlier_entries_and_marks_until_a_request_is_too_large() -> Result<(), RpcError> {
+        let mut earlier = Metadata::from_priority(1);
+        earlier.insert_propagated("tenant", "blue")?;
+        let merged = earlier.merged(Metadata::from_priority(-1));
+        assert_eq!((merged.priority(), merged.text("tenant"), merged.len()), (Some(-1), Some("blue"), 2));
+        assert!(merged.is_propagated("tenant"));
+        let mut full = Metadata::new();
+        (0..Metadata::MAX_ENTRIES).try_for_each(|number| full.insert(number.to_string(), ""))?;
+        assert!(full.encode_request().is_ok() && merged.merged(full).encode_request().is_err());
+        Ok(())
     }
 
     #[test]

@@ -57,9 +57,10 @@ impl<C: Channel> Caller<C> {
         self.with(CallSettings { timeout: Some(timeout), ..self.settings.clone() })
     }
 
-    /// Sends `metadata` with each call. Replaces metadata that was set before.
+    /// Sends `metadata` with each call, in addition to earlier entries of other names.
     #[must_use]
     pub fn with_metadata(&self, metadata: Metadata) -> Self {
+        let metadata = self.settings.metadata.clone().unwrap_or_default().merged(metadata);
         self.with(CallSettings { metadata: Some(metadata), ..self.settings.clone() })
     }
 

@@ -103,9 +103,10 @@ impl<C: Channel> JsonClient<C> {
         Self { options: CallOptions { default_timeout: Some(timeout), ..self.options.clone() }, ..self.clone() }
     }
 
-    /// Returns a client that sends `metadata` with each call. Replaces metadata that was set before.
+    /// Returns a client that sends `metadata` with each call, in addition to earlier entries of other names.
     #[must_use]
     pub fn with_metadata(&self, metadata: Metadata) -> Self {
+        let metadata = self.options.metadata.clone().unwrap_or_default().merged(metadata);
         Self { options: CallOptions { metadata: Some(metadata), ..self.options.clone() }, ..self.clone() }
     }
 

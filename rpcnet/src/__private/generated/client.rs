@@ -29,7 +29,7 @@ macro_rules! __client {
                     Self { caller: self.caller.with_timeout(timeout) }
                 }
 
-                /// Returns a client that sends `metadata` with each call. Replaces metadata that was set before.
+                /// Returns a client that sends `metadata` with each call, in addition to earlier entries of other names.
                 #[must_use]
                 pub fn with_metadata(&self, metadata: $crate::Metadata) -> Self {
                     Self { caller: self.caller.with_metadata(metadata) }
