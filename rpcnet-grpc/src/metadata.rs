@@ -76,16 +76,16 @@ impl ResponseFields {
     }
 }
 
+/// Adds a field. gRPC's texts are printable ASCII, so any other value is sent as binary data, under `NAME-bin`.
 fn append(fields: &mut HeaderMap, name: &str, value: &[u8]) {
-    let value = match name.ends_with(BINARY_SUFFIX) {
-        true => HeaderValue::try_from(BASE64.encode(value)).ok(),
-        false => text_value(value),
-    };
-    match (HeaderName::try_from(name), value) {
-        (Ok(header), Some(value)) if !is_reserved(name) && value.as_bytes().is_ascii() => {
+    let text = text_value(value).filter(|text| text.as_bytes().is_ascii() && !name.ends_with(BINARY_SUFFIX));
+    let suffix = if text.is_none() && !name.ends_with(BINARY_SUFFIX) { BINARY_SUFFIX } else { "" };
+    let value = text.or_else(|| HeaderValue::try_from(BASE64.encode(value)).ok());
+    match (HeaderName::try_from([name, suffix].concat()), value) {
+        (Ok(header), Some(value)) if !is_reserved(name) => {
             fields.append(header, value);
         }
-        _ => tracing::debug!(name, "response metadata left out: its name is reserved, or its value needs `-bin`"),
+        _ => tracing::debug!(name, "response metadata left out: its name is reserved"),
     }
 }
 
@@ -104,3 +104,19 @@ fn is_reserved(name: &str) -> bool {
 const PRIORITY: &str = "rpcnet-priority";
 
 const BINARY_SUFFIX: &str = "-bin";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn value_that_is_not_ascii_arrives_as_binary_data() -> Result<(), rpcnet::RpcError> {
+        let mut metadata = Metadata::new();
+        metadata.insert("city", "Köln")?;
+        metadata.insert("city.2", "Bonn")?;
+        let headers = ResponseFields::of(&metadata).headers;
+        assert_eq!(headers["city-bin"], BASE64.encode("Köln"));
+        assert_eq!(headers["city"], "Bonn");
+        Ok(())
+    }
+}

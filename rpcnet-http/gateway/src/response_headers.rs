@@ -1,7 +1,9 @@
 //! Converts the metadata of a response to headers.
 //!
 //! Metadata has one value for each name. So the values of a repeated header are numbered: `set-cookie`, `set-cookie.2`,
-//! `set-cookie.3`.
+//! `set-cookie.3`. Any of them may be missing.
+
+use std::collections::BTreeSet;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 use rpcnet::Metadata;
@@ -11,18 +13,24 @@ pub fn numbered(name: &str) -> impl Iterator<Item = String> {
     std::iter::once(name.to_owned()).chain((2..).map(move |number: usize| format!("{name}.{number}")))
 }
 
-/// Returns all values of the header `name`.
+/// Returns all values of the header `name`, in the order of their numbers.
 pub fn values<'a>(metadata: &'a Metadata, name: &str) -> impl Iterator<Item = &'a [u8]> {
-    numbered(name).map_while(|name| metadata.get(&name)).map(AsRef::as_ref)
+    let mut entries: Vec<_> = metadata.iter().filter(|(entry, _)| split(entry).0 == name).collect();
+    entries.sort_by_key(|(entry, _)| split(entry).1);
+    entries.into_iter().map(|(_, value)| value.as_ref())
 }
 
-/// Returns the names of the headers, without the numbered entries that [`values`] adds to them.
+/// Returns the names of the headers, without the numbers of their entries.
 pub fn names(metadata: &Metadata) -> impl Iterator<Item = &str> {
-    let is_repetition = |name: &str| {
-        let Some((first, _)) = name.rsplit_once('.') else { return false };
-        numbered(first).take_while(|other| metadata.get(other).is_some()).any(|other| other == name)
-    };
-    metadata.iter().map(|(name, _)| name).filter(move |name| !is_repetition(name))
+    metadata.iter().map(|(name, _)| split(name).0).collect::<BTreeSet<_>>().into_iter()
+}
+
+/// Returns the header and the number of an entry.
+fn split(entry: &str) -> (&str, Option<u32>) {
+    match entry.rsplit_once('.').map(|(name, number)| (name, number.parse())) {
+        Some((name, Ok(number))) if !name.is_empty() => (name, Some(number)),
+        _ => (entry, None),
+    }
 }
 
 /// Returns a text as the value of a header, unless it has control characters. HTTP/2 forbids spaces around it.
@@ -49,4 +57,21 @@ pub fn belongs_to_gateway(name: &str) -> bool {
 /// Asks proxies to pass each item of a stream on at once. nginx would otherwise collect several.
 pub fn mark_as_stream(headers: &mut HeaderMap) {
     headers.entry(HeaderName::from_static("x-accel-buffering")).or_insert(HeaderValue::from_static("no"));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbered_entries_need_no_first_one_and_may_have_gaps() -> Result<(), rpcnet::RpcError> {
+        let mut metadata = Metadata::new();
+        for name in ["set-cookie.10", "set-cookie.2", "set-cookie.x", "link", "link.3"] {
+            metadata.insert(name, name)?;
+        }
+        assert_eq!(Vec::from_iter(names(&metadata)), ["link", "set-cookie", "set-cookie.x"]);
+        assert_eq!(Vec::from_iter(values(&metadata, "set-cookie")), [&b"set-cookie.2"[..], b"set-cookie.10"]);
+        assert_eq!(Vec::from_iter(values(&metadata, "link")), [&b"link"[..], b"link.3"]);
+        Ok(())
+    }
 }
