@@ -37,6 +37,11 @@ impl ExistingFile {
         Ok(&self.text)
     }
 
+    /// Returns the lines below the marker.
+    pub(super) fn code(&self) -> &str {
+        self.text.split_once(MARKER).and_then(|(_, rest)| rest.split_once('\n')).map_or("", |(_, code)| code)
+    }
+
     /// Returns the lines above the marker, or `None` if there is no marker.
     fn header(&self) -> Option<&str> {
         let before = &self.text[..self.text.find(MARKER)?];

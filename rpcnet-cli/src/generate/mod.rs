@@ -7,6 +7,7 @@ mod kind;
 mod names;
 mod peer_schema;
 mod proto;
+mod proto_edits;
 mod python;
 mod typescript;
 mod unify;

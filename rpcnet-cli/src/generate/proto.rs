@@ -8,6 +8,7 @@ use super::{
     Job, Kind,
     file::{ExistingFile, GeneratedFile},
     input::Style,
+    proto_edits,
     unify::unify,
 };
 
@@ -40,5 +41,6 @@ pub(super) fn generate(
         first.type_documentation = shared.type_documentation;
     }
     let text = rpcnet_protobuf::generate(&services, package, Some(existing.generated_text()?))?;
+    let text = proto_edits::replacement(existing.code(), &text)?;
     Ok(existing.replaced_by("//", &text))
 }

@@ -110,6 +110,11 @@ impl Schema {
 
 impl Lock {
     async fn run(self) -> Result<Written, Box<dyn Error>> {
+        // An empty file has nothing to lose.
+        if fs::metadata(&self.file).is_ok_and(|file| file.len() > 0) {
+            let refusal = |error| format!("{error}; choose another file, or delete this one");
+            source::of_file(&self.file).map_err(refusal)?;
+        }
         let services = source::of_server(&self.connection.connect().await?).await?;
         output::print_warnings(services.iter().flat_map(ServiceDescription::warnings))?;
         let path = self.file.display();

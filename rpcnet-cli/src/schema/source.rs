@@ -50,23 +50,27 @@ impl Source {
         &self,
         options: &ConnectionOptions,
     ) -> Result<Vec<ServiceDescription>, Box<dyn Error>> {
-        let (name, text) = match self {
-            Self::Server(target) => return application_services(&options.connect(target).await?).await,
-            Self::File(path) => {
-                let text = read_text(Path::new(path)).map_err(|error| match error.kind() {
-                    io::ErrorKind::NotFound => {
-                        format!(
-                            "cannot read `{path}`: {error}; create it with `rpcnet schema lock`, or with `cargo test`"
-                        )
-                    }
-                    _ => format!("cannot read `{path}`: {error}"),
-                })?;
-                (path, text)
-            }
-            Self::Git(object) => (object, git_show(object)?),
-        };
-        Ok(serde_json::from_str(&text).map_err(|error| format!("`{name}` is not a schema lock file: {error}"))?)
+        match self {
+            Self::Server(target) => application_services(&options.connect(target).await?).await,
+            Self::File(path) => Ok(of_file(Path::new(path))?),
+            Self::Git(object) => Ok(parse(object, &git_show(object)?)?),
+        }
     }
+}
+
+pub(super) fn of_file(path: &Path) -> Result<Vec<ServiceDescription>, String> {
+    let name = path.display().to_string();
+    let text = read_text(path).map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => {
+            format!("cannot read `{name}`: {error}; create it with `rpcnet schema lock`, or with `cargo test`")
+        }
+        _ => format!("cannot read `{name}`: {error}"),
+    })?;
+    parse(&name, &text)
+}
+
+fn parse(name: &str, text: &str) -> Result<Vec<ServiceDescription>, String> {
+    serde_json::from_str(text).map_err(|error| format!("`{name}` is not a schema lock file: {error}"))
 }
 
 /// Returns the services of a server as a lock file contains them.
