@@ -98,7 +98,7 @@ async fn main() -> Outcome {
     assert!(mirror.fail().await.is_err());
     assert!(lines.try_iter().any(|line| line.contains("the disk is full")), "the logger has not seen the error");
     numbers_are_sent_as_numbers(&client, &mirror).await?;
-    maps_of_releases_are_read_as_numbers(&client).await?;
+    maps_with_a_text_are_read_as_numbers(&client).await?;
     the_gateway_reads_floats(gateway.local_addr()).await?;
     if has_features {
         precise_numbers_keep_their_digits(&mirror, gateway.local_addr()).await?;
@@ -152,11 +152,11 @@ async fn numbers_are_sent_as_numbers(client: &Client, mirror: &MirrorClient) -> 
     assert_eq!(mirror.value(numbers.clone()).await?, numbers);
     let shape = || Shape::Circle { radius: 0.5, by_id: [(7, 0.1)].into(), extra: numbers.clone() };
     assert_eq!(mirror.shape(shape()).await?, shape());
-    assert!(mirror.is_real(Amount::Other(serde_json::from_str("19.90")?)).await?);
+    assert!(mirror.is_real(Amount::Other(serde_json::from_str("19.9")?)).await?);
     Ok(())
 }
 
-async fn maps_of_releases_are_read_as_numbers(client: &Client) -> Outcome {
+async fn maps_with_a_text_are_read_as_numbers(client: &Client) -> Outcome {
     let list = |start: &[u8]| [vec![0x93], ["2", "-3", "1.5"].map(|it| [start, &text(it)].concat()).concat()].concat();
     let maps = arguments(&list(&[&[0x81][..], &text(NUMBER_NAME)].concat()));
     let rows = [&[0xc1, 0xff, 0x91][..], &text(NUMBER_NAME), &arguments(&list(&[0xc1, 0]))].concat();
@@ -181,7 +181,7 @@ async fn the_gateway_reads_floats(gateway: SocketAddr) -> Outcome {
 }
 
 async fn precise_numbers_keep_their_digits(mirror: &MirrorClient, gateway: SocketAddr) -> Outcome {
-    let numbers = format!("[{PRECISE},{},1]", u128::MAX);
+    let numbers = format!("[{PRECISE},{},1,19.90,100.00]", u128::MAX);
     let value: Value = serde_json::from_str(&numbers)?;
     assert_eq!(mirror.value(value.clone()).await?, value);
     let shape = || Shape::Circle { radius: 0.5, by_id: BTreeMap::new(), extra: value.clone() };

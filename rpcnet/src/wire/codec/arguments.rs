@@ -109,9 +109,16 @@ macro_rules! tuples {
                     }
                     #[cfg(feature = "json")]
                     Encoding::Json => {
+                        use serde::ser::{SerializeMap, Serializer as _};
                         let names = Names { known: names, accepts_unknown: false };
                         let text = message.clone().into_bytes();
-                        json::read(&text, memory, |decoder| decoder.deserialize_map(Map(names, PhantomData)))
+                        #[allow(unused_mut, unused_variables)]
+                        let write = |values: &Self, out: &mut json::Rewriter<'_>| {
+                            let mut map = out.serialize_map(None)?;
+                            $(map.serialize_entry(names.known[$index], &values.$index)?;)*
+                            SerializeMap::end(map)
+                        };
+                        json::read_exactly(&text, memory, |decoder| decoder.deserialize_map(Map(names, PhantomData)), write)
                             .map_err(not_decoded)
                     }
                 }

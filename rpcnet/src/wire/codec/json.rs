@@ -7,6 +7,7 @@ mod refusals;
 mod representable;
 #[cfg(test)]
 mod tests;
+mod text_bytes;
 mod wrappers;
 
 use std::cell::RefCell;
@@ -15,6 +16,7 @@ use bytes::Bytes;
 use serde::de::{DeserializeOwned, Error as _, IgnoredAny};
 use serde_json::{Deserializer, Error, de::SliceRead};
 
+pub(super) use self::text_bytes::Rewriter;
 use self::{refusals::Recorded, representable::IsRepresentable, wrappers::Limited};
 use super::{Cursor, DEPTH, Payload, ReceivedLists, ResponseLimits, SentLists, ValueMemory, undecodable};
 use crate::{ErrorKind, Executed, RpcError, wire::proto::Encoding};
@@ -89,6 +91,29 @@ pub(super) fn read<'de, T>(
     memory: &ValueMemory<'_>,
     read: impl Fn(Limited<'_, &mut Deserializer<SliceRead<'de>>>) -> Result<T, Recorded<Error>>,
 ) -> Result<T, Error> {
+    read_with_buffers(text, memory, read).map(|(value, _)| value)
+}
+
+/// Reads a value like [`read`], and fails if a string has become binary data. `write` serializes the value.
+pub(super) fn read_exactly<'de, T>(
+    text: &'de [u8],
+    memory: &ValueMemory<'_>,
+    read: impl Fn(Limited<'_, &mut Deserializer<SliceRead<'de>>>) -> Result<T, Recorded<Error>>,
+    write: impl Fn(&T, &mut Rewriter<'_>) -> Result<(), Error>,
+) -> Result<T, Error> {
+    let (value, has_buffer) = read_with_buffers(text, memory, read)?;
+    if has_buffer {
+        text_bytes::check(text, &|out| write(&value, out))?;
+    }
+    Ok(value)
+}
+
+/// Returns the value, and whether serde has buffered a part of it.
+fn read_with_buffers<'de, T>(
+    text: &'de [u8],
+    memory: &ValueMemory<'_>,
+    read: impl Fn(Limited<'_, &mut Deserializer<SliceRead<'de>>>) -> Result<T, Recorded<Error>>,
+) -> Result<(T, bool), Error> {
     let mut value = None;
     memory.with_enough_stack(|| {
         conversions::read_until_accepted(text, memory, &mut |conversions| {
@@ -99,7 +124,8 @@ pub(super) fn read<'de, T>(
             deserializer.disable_recursion_limit();
             let failed = RefCell::default();
             let result = read(Limited::new(&mut deserializer, memory, &failed, conversions));
-            value = Some(result.map_err(|Recorded(error)| path::with_path(error, text, &failed.take()))?);
+            let result = result.map_err(|Recorded(error)| path::with_path(error, text, &failed.take()))?;
+            value = Some((result, conversions.has_buffer.get()));
             deserializer.end()
         })
     })?;

@@ -5,6 +5,9 @@
 /// The name of that struct, and of its field.
 pub(super) const NUMBER_NAME: &str = "$serde_json::private::Number";
 
+/// Whether this program has the feature.
+pub(super) const KEEPS_TEXT: bool = size_of::<serde_json::Number>() == size_of::<String>();
+
 /// A number that MessagePack and serde's buffers can hold.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Number {
@@ -14,6 +17,14 @@ pub(super) enum Number {
 }
 
 impl Number {
+    /// Returns the number that serde_json writes as exactly this text.
+    pub(super) fn written_as(text: &str) -> Option<Self> {
+        Self::exact(text).filter(|number| match *number {
+            Self::Float(float) => serde_json::Number::from_f64(float).is_some_and(|same| same.to_string() == text),
+            Self::Unsigned(_) | Self::Negative(_) => true,
+        })
+    }
+
     /// Returns the number with the value of `text`, or `None` if 64 bits would lose some of its digits.
     pub(super) fn exact(text: &str) -> Option<Self> {
         if !text.contains(['.', 'e', 'E']) && text != "-0" {
@@ -52,6 +63,15 @@ mod tests {
         assert_eq!(Number::exact("-7"), Some(Number::Negative(-7)));
         for (text, float) in [("19.90", 19.9), ("1E+3", 1e3), ("0.00", 0.0), ("-0", -0.0), ("-0.025e2", -2.5)] {
             assert_eq!(Number::exact(text), Some(Number::Float(float)), "{text}");
+        }
+    }
+
+    #[test]
+    fn only_the_usual_spelling_is_written_back() {
+        assert_eq!(Number::written_as("19.9"), Some(Number::Float(19.9)));
+        assert_eq!(Number::written_as("-7"), Some(Number::Negative(-7)));
+        for text in ["19.90", "100.00", "1e3", "-0"] {
+            assert_eq!(Number::written_as(text), None, "{text}");
         }
     }
 

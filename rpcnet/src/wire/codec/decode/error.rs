@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::de::{self, Error as _, Expected, Unexpected};
 
-use super::Decoder;
+use super::{Decoder, some_nil};
 use crate::wire::{
     codec::{
         depth::TooDeep,
@@ -73,6 +73,14 @@ impl de::Error for DecodeError {
     #[cold]
     fn custom<T: fmt::Display>(message: T) -> Self {
         Self::Custom(Box::new(printable(&message.to_string()).into()))
+    }
+
+    #[cold]
+    fn invalid_type(found: Unexpected<'_>, expected: &dyn Expected) -> Self {
+        if matches!(found, Unexpected::Unit | Unexpected::Option) {
+            some_nil::count_refusal();
+        }
+        Self::custom(format_args!("invalid type: {found}, expected {expected}"))
     }
 }
 

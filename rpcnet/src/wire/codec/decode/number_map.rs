@@ -1,14 +1,32 @@
-//! Reads the map that releases up to 0.2.4 write for each number of a `serde_json::Value`, if serde_json has the feature
-//! `arbitrary_precision`.
+//! Reads the map that stands for a number such as `19.90`, whose text serde_json's feature `arbitrary_precision` keeps.
 
-use super::{Decoder, Start, scalar::Scalar};
+use serde::de::Visitor;
+
+use super::{DecodeError, Decoder, Start, scalar::Scalar};
 use crate::wire::codec::{
     cursor::Cursor,
-    marker::{ROW, STR_8},
+    marker::{ONE_ENTRY, ROW, STR_8},
     number_text::{NUMBER_NAME, Number},
 };
 
-impl Decoder<'_> {
+/// Returns whether the visitor with this name belongs to serde_json, or fills a buffer of serde for any type.
+pub(super) fn may_keep_text(visitor: &str) -> bool {
+    visitor.trim_start_matches('<').starts_with("serde_json::") || visitor.contains("::ContentVisitor")
+}
+
+impl<'de> Decoder<'de> {
+    /// Decodes such a map, or else a number, a boolean or nil.
+    #[inline(never)]
+    pub(super) fn next_number<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, DecodeError> {
+        let marker = self.cursor.byte()?;
+        if marker == ONE_ENTRY
+            && let Some(number) = self.number_map(marker)
+        {
+            return number.visit(visitor);
+        }
+        self.scalar(marker, visitor)
+    }
+
     /// Reads such a map or row, whose marker has already been read. Leaves it unread if it is another one, or if its
     /// number has more digits than a scalar.
     #[inline(never)]

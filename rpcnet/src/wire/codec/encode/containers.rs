@@ -88,12 +88,12 @@ impl<'a, 'b> Struct<'a, 'b> {
         Self { encoder, start, names: None }
     }
 
-    /// Replaces the struct of a `serde_json::Number` with the number, unless that would lose digits.
+    /// Replaces the struct of a `serde_json::Number` with the number, unless that would change its text.
     fn replace_with_number<T: Serialize + ?Sized>(&mut self, text: &T) -> Result<bool, EncodeError> {
         let text_start = self.encoder.out.len();
         text.serialize(&mut *self.encoder)?;
         let number = match &self.encoder.out[text_start..] {
-            [0xa0..=0xbf, text @ ..] | [STR_8, _, text @ ..] => str::from_utf8(text).ok().and_then(Number::exact),
+            [0xa0..=0xbf, text @ ..] | [STR_8, _, text @ ..] => str::from_utf8(text).ok().and_then(Number::written_as),
             _ => None,
         };
         let Some(number) = number else {

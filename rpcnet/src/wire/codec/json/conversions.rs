@@ -22,6 +22,8 @@ pub(super) struct Conversions {
     floats: Floats,
     /// Whether a visitor has been given a number as a map.
     has_passed_map: Cell<bool>,
+    /// Whether a value has been read without its type.
+    pub(super) has_buffer: Cell<bool>,
 }
 
 /// The numbers that are passed as floats. With `arbitrary_precision`, serde_json passes each as a map with its text,

@@ -138,3 +138,20 @@ fn the_error_is_about_the_wrong_part() {
         assert!(error(value).contains(expected), "{}", error(value));
     }
 }
+
+#[test]
+fn string_does_not_become_buffered_bytes() {
+    use crate::wire::codec::{Arguments, Encoding, Payload, ValueMemory};
+
+    fn arguments<T: Payload>(value: Value) -> Result<(T, String), RpcError> {
+        let message = Bytes::from(json!({ "file": value, "name": "hi" }).to_string()).into();
+        Arguments::decode(&["file", "name"], &message, Encoding::Json, &ValueMemory::unlimited())
+    }
+    let tagged = |value| json!({ "type": "Field", "value": value });
+    let error = arguments::<Tagged<Bytes>>(tagged(json!("aGk="))).expect_err("base64").to_string();
+    assert!(error.contains("`file.value`: expected bytes") && !error.contains("aGk="), "{error}");
+    assert!(arguments::<Vec<Tagged<Vec<Bytes>>>>(json!([tagged(json!([[1], "aGk="]))])).is_err());
+    let (file, _) = arguments::<Tagged<Bytes>>(tagged(json!([104, 105]))).expect("a list");
+    assert_eq!(file, Tagged::Field { value: "hi".into() });
+    assert!(arguments::<Tagged<String>>(tagged(json!("aGk="))).is_ok());
+}

@@ -1,7 +1,7 @@
 //! Limits the memory and the depth of decoded values. Records the elements in which an error occurs, and
 //! applies the [`Conversions`].
 
-use std::{cell::RefCell, fmt, marker::PhantomData};
+use std::{any::type_name, cell::RefCell, fmt, marker::PhantomData};
 
 use serde::de::{
     self, Deserialize, DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess, Visitor,
@@ -96,7 +96,6 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Limited<'_, D> {
     type Error = Recorded<D::Error>;
 
     deserialize! {
-        deserialize_any();
         deserialize_bool();
         deserialize_i8();
         deserialize_i16();
@@ -125,6 +124,14 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Limited<'_, D> {
         deserialize_enum(name: &'static str, variants: &'static [&'static str]);
         deserialize_identifier();
         deserialize_ignored_any();
+    }
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Self::Error> {
+        // A `serde_json::Value` has no binary data.
+        if !type_name::<V::Value>().starts_with("serde_json::") {
+            self.limits.conversions.has_buffer.set(true);
+        }
+        self.inner.deserialize_any(self.limits.wrap(visitor)).map_err(Recorded)
     }
 
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Self::Error> {

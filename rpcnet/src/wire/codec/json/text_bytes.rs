@@ -1,0 +1,62 @@
+//! Finds strings that have become binary data.
+//!
+//! The JSON reader refuses a string in the place of bytes, because its sender has probably meant base64. Within a value
+//! that serde buffers, the reader does not know the type, and `Bytes` would take the letters of the string.
+
+use std::io;
+
+use serde::de::Error as _;
+use serde_json::{Error, Serializer, Value, ser::Formatter};
+
+/// Writes a decoded value again.
+pub(in crate::wire::codec) type Rewriter<'a> = Serializer<&'a mut Vec<u8>, Watching<'a>>;
+
+/// A formatter that notices binary data that may have been a string.
+pub(in crate::wire::codec) struct Watching<'a>(&'a mut bool);
+
+impl Formatter for Watching<'_> {
+    fn write_byte_array<W: io::Write + ?Sized>(&mut self, writer: &mut W, bytes: &[u8]) -> io::Result<()> {
+        let Some(text) = str::from_utf8(bytes).ok().filter(|text| !text.is_empty()) else {
+            return writer.write_all(b"null");
+        };
+        *self.0 = true;
+        Ok(serde_json::to_writer(writer, &serde_json::json!({ BYTES: text }))?)
+    }
+}
+
+/// Fails if the value that `write` serializes has bytes where `text` has a string with the same content.
+pub(super) fn check(text: &[u8], write: &dyn Fn(&mut Rewriter<'_>) -> Result<(), Error>) -> Result<(), Error> {
+    let (mut written, mut has_candidate) = (Vec::new(), false);
+    let result = write(&mut Serializer::with_formatter(&mut written, Watching(&mut has_candidate)));
+    if result.is_err() || !has_candidate {
+        return Ok(());
+    }
+    let (Ok(sent), Ok(decoded)) = (serde_json::from_slice(text), serde_json::from_slice(&written)) else {
+        return Ok(());
+    };
+    find(&sent, &decoded).map_or(Ok(()), |path| {
+        Err(Error::custom(format_args!(
+            "`{}`: expected bytes as a list of numbers, such as [104, 105]; for base64, the type around them must \
+             derive `JsonSchema`",
+            path.trim_start_matches('.')
+        )))
+    })
+}
+
+/// Returns the path of the first string in `sent` that is binary data in `decoded`.
+fn find(sent: &Value, decoded: &Value) -> Option<String> {
+    match (sent, decoded) {
+        (Value::String(_), _) => (decoded.get(BYTES) == Some(sent)).then(String::new),
+        (Value::Array(sent), Value::Array(decoded)) => {
+            let mut pairs = sent.iter().zip(decoded).enumerate();
+            pairs.find_map(|(index, (sent, decoded))| Some(format!("[{index}]{}", find(sent, decoded)?)))
+        }
+        (Value::Object(sent), _) => {
+            sent.iter().find_map(|(name, sent)| Some(format!(".{name}{}", find(sent, decoded.get(name)?)?)))
+        }
+        _ => None,
+    }
+}
+
+/// The key under which [`Watching`] writes bytes as text.
+const BYTES: &str = "$bytes";
