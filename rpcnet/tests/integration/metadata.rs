@@ -120,7 +120,14 @@ async fn propagated_metadata_reaches_all_hops() {
     for hops in [0, 1, 3] {
         assert_eq!(client.tenant(hops).await.expect("answered").as_deref(), Some("blue"), "{hops} hops");
     }
-    assert_eq!(client.with_metadata(Metadata::new()).tenant(1).await.expect("answered"), None);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn later_metadata_adds_to_that_of_the_client() {
+    let (_server, client) = relay().await;
+    let background = client.with_metadata(blue()).with_metadata(Metadata::from_priority(-1));
+    assert_eq!(background.tenant(1).await.expect("answered").as_deref(), Some("blue"));
+    assert_eq!(client.tenant(0).await.expect("answered"), None);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
