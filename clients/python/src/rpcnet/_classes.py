@@ -7,6 +7,8 @@ import warnings
 from collections.abc import Callable
 from typing import Any, TypeVar
 
+from ._pydantic import schema_with_unset
+
 T = TypeVar("T")
 # The value of an unset field on its way through `dataclasses.replace`.
 _UNSET = object()
@@ -51,7 +53,8 @@ def tracks_unset(*attributes: str) -> Callable[[type[T]], type[T]]:
         cls.__init__ = __init__
         cls.__getattribute__ = __getattribute__
         cls.__setattr__ = __setattr__
-        # For instances that a library creates without the constructor, `None` means unset.
+        cls.__get_pydantic_core_schema__ = staticmethod(functools.partial(schema_with_unset, attributes))
+        # For instances that another library creates without the constructor, `None` means unset.
         cls.__absent__ = attributes
         return cls
 
