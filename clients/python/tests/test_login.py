@@ -447,6 +447,15 @@ async def test_resumptions_repeat_the_first_owner_entry(tmp_path, interceptors):
         assert client.is_connected
 
 
+async def test_stream_that_a_drain_has_cut_fails_unless_it_can_resume(tmp_path):
+    async with connected(tmp_path, GUEST) as (server, client, _):
+        items = asyncio.create_task(collect(client._stream(replace(WATCH, resume=None), [0], Options())))
+        request = await server.requests.get()
+        request.start()
+        request.respond(Status.STOPPED)
+        await failure_of(items, ErrorKind.CONNECTION)
+
+
 async def test_resumptions_repeat_the_latest_ticket(tmp_path):
     async with connected(tmp_path, REFUSED) as (server, client, _):
         stream, request = await watch(server, client, {"rpcnet-ticket": "first"})

@@ -6,7 +6,7 @@ from typing import Any, Generic, TypeVar
 
 import msgpack  # type: ignore[import-not-found, import-untyped, unused-ignore]
 
-from . import _arrays
+from . import _arrays, _numbers
 
 T_co = TypeVar("T_co", covariant=True)
 # Converts a value for the wire if the second argument is true, and from the wire otherwise.
@@ -175,8 +175,8 @@ def packed_entries(message: bytes) -> dict[str, Packed]:
     return entries
 
 
-def to_map(pairs: Iterable[tuple[Any, Any]]) -> dict[Any, Any] | Pairs:
-    """Returns a `dict` if that keeps all pairs."""
+def to_map(pairs: Iterable[tuple[Any, Any]]) -> dict[Any, Any] | Pairs | float:
+    """Returns a `dict` if that keeps all pairs, or the number for which they stand."""
     # Without its C extension, msgpack 1.1 passes a generator.
     if not isinstance(pairs, list):
         pairs = list(pairs)
@@ -184,7 +184,9 @@ def to_map(pairs: Iterable[tuple[Any, Any]]) -> dict[Any, Any] | Pairs:
         entries = dict(pairs)
     except TypeError:
         return Pairs(pairs)
-    return entries if len(entries) == len(pairs) else Pairs(pairs)
+    if len(entries) != len(pairs):
+        return Pairs(pairs)
+    return _numbers.exact(entries) if _numbers.KEY in entries else entries
 
 
 def _pack_other(value: object) -> object:

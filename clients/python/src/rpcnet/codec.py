@@ -10,7 +10,7 @@ from functools import cache
 from itertools import repeat
 from typing import TYPE_CHECKING, Any
 
-from . import _arrays, _classes, _json_text, _messages, _native, _reading, _shortcuts
+from . import _arrays, _classes, _json_text, _messages, _native, _numbers, _reading, _shortcuts
 from ._messages import Invalid, Packed, Pairs, Some, UnknownVariant, locate, pack, step_to, to_map, unpack
 from ._shortcuts import F32_MARKER, SINGLE, Unchanged
 from ._structs import Compiled, Entry, can_compile
@@ -62,7 +62,7 @@ def _integer(lowest: int, highest: int) -> Codec:
 
 def _to_float(value: Any, layout: struct.Struct, encodes: bool) -> Any:
     """Converts a number of another class than `float`."""
-    value = _check(_arrays.to_scalar(value), (float, int), "float")
+    value = _check(_arrays.to_scalar(_numbers.rounded(value)), (float, int), "float")
     try:
         [number] = layout.unpack(layout.pack(float(value)))
     except OverflowError:
@@ -82,6 +82,8 @@ def _f32(value: Any, encodes: bool) -> Any:
     try:
         data = SINGLE.pack(value)
     except OverflowError:
+        if _READING.get() == _RUST:
+            return value
         raise _too_large(SINGLE) from None
     return Packed(F32_MARKER + data) if encodes else SINGLE.unpack(data)[0]
 
@@ -109,12 +111,18 @@ def _binary(value: Any, encodes: bool) -> Any:
     return _check(value, (bytes, bytearray, memoryview), "bytes")
 
 
+def _buffer(value: Any, encodes: bool) -> Any:
+    """Unlike for a `Vec<u8>`, Rust also reads a string as `Bytes` and as other buffers."""
+    return value.encode() if isinstance(value, str) and _READING.get() == _RUST else _binary(value, encodes)
+
+
 OPAQUE: Codec = lambda value, _: value
 UNIT: Codec = _unit
 CHAR: Codec = _char
 BOOL: Codec = Unchanged(bool).mark(_bool)
 STR: Codec = Unchanged(str).mark(_string)
 BINARY: Codec = Unchanged(bytes).mark(_binary)
+BUFFER: Codec = Unchanged(bytes).mark(_buffer)
 U8, U16, U32, U64, U128 = (_integer(0, (1 << bits) - 1) for bits in (8, 16, 32, 64, 128))
 I8, I16, I32, I64, I128 = (_integer(-(1 << bits), (1 << bits) - 1) for bits in (7, 15, 31, 63, 127))
 F32: Codec = _f32
@@ -151,7 +159,8 @@ def native(conversion: _native.Conversion, plain: Codec, is_received: bool = Fal
         if encodes and isinstance(value, conversion.classes):
             return conversion.to_wire(value)
         value = plain(value, encodes)
-        if encodes or not is_received:
+        # Rust accepts each value of a struct such as `Duration`, also one that is too large for Python.
+        if encodes or not is_received or (not isinstance(value, str) and _READING.get() == _RUST):
             return value
         try:
             return conversion.from_wire(value)
@@ -295,7 +304,7 @@ def set_of(inner: Codec, plain: Codec, is_received: bool = False) -> Codec:
             return plain(value, encodes)
         items = sequence(value, encodes)
         unique = set(items)
-        if len(unique) < len(items):
+        if len(unique) < len(items) and _READING.get() != _RUST:
             raise Invalid("the set has items that are equal in Python")
         return unique
 
@@ -442,9 +451,27 @@ class Fields:
                     raise field.locate(error) from None
         return values
 
+    def by_position(self, data: Any) -> Any:
+        """Returns the map in which Rust finds the fields. It also takes them by position, from a list or from keys."""
+        if any(field.flattened for field in self.fields):
+            return data
+        # Only Rust knows whether an `Option` has a default, without which a list must contain it.
+        has_default = [field.optional and (field.absent_as_none or field.clearable) for field in self.fields]
+        if isinstance(data, _SEQUENCES) and len(data) <= len(self.fields) and all(has_default[len(data) :]):
+            data = dict(enumerate(data))
+        if not isinstance(data, dict):
+            return data
+        names = [field.name for field in self.fields]
+        return {_name_at(key, names): value for key, value in data.items()}
+
     def absent(self, data: dict[Any, Any]) -> list[str]:
         """Returns the `Option`s that `data` lacks. Only Rust knows whether their default is `None`."""
         return [attribute for attribute, keys in self._options.items() if data.keys().isdisjoint(keys)]
+
+
+def _name_at(key: Any, names: Sequence[str]) -> Any:
+    """Returns the name for the position of a field or variant, and any other key as it is."""
+    return names[key] if type(key) is int and 0 <= key < len(names) else key
 
 
 def _claims(field: Field, entries: Container[Any]) -> Sequence[str]:
@@ -473,6 +500,8 @@ def record(cls: type, *fields: Field, denies_unknown: bool = False) -> Codec:
             if converted is not None:
                 return converted
         if not encodes:
+            if _READING.get() == _RUST:
+                value = table.by_position(value)
             instance = cls(**table.decode(value))
             if absent := table.absent(value):
                 instance.__absent__ = absent
@@ -566,18 +595,28 @@ class Tagged:
             raise Mismatch("an entry has the name of the enum's tag")
         return {self._tag: variant.name, **entries}
 
-    def _decode(self, data: Any) -> Any:
+    def _split(self, data: Any) -> tuple[Any, Any]:
+        """Returns the name of a variant, and its data."""
         if self._tag is None:
             [(name, content)] = _check(_flat(data), dict, "a variant as a map", 1).items()
-        else:
-            content = dict(_check(data, dict, "a map"))
-            name = content.pop(self._tag, None)
+            return name, content
+        # Rust also reads a list that starts with the tag.
+        if isinstance(data, _SEQUENCES) and data and _READING.get() == _RUST:
+            return (data[0], data[1:]) if self._content is None else tuple(_check(data, _SEQUENCES, "list", 2))
+        entries = dict(_check(data, dict, "a map"))
+        return entries.pop(self._tag, None), entries if self._content is None else entries.get(self._content)
+
+    def _decode(self, data: Any) -> Any:
+        name, content = self._split(data)
+        if type(name) is int and _READING.get() == _RUST:
+            name = _name_at(name, [variant.name for variant in self._variants])
         if not (variant := self._by_name.get(_check(name, str, "the name of a variant"))):
             if not self._is_open:
                 raise Mismatch("unknown variant")
             return UnknownVariant(name)
-        if self._tag is not None:
-            content = content.get(self._content) if self._content is not None else content if variant.codec else None
+        # A variant without data ignores the entries beside its tag.
+        if self._tag is not None and self._content is None and not variant.codec:
+            content = None if isinstance(content, dict) else content or None
         try:
             return variant.decode(content)
         except ValueError as error:
@@ -610,6 +649,9 @@ class Untagged(Tagged):
         values, token = [], _READING.set(reading)
         try:
             for variant in variants:
+                # Unlike a struct, a variant with named fields does not accept a list.
+                if isinstance(data, _SEQUENCES) and hasattr(variant.codec, "classes"):
+                    continue
                 with suppress(Mismatch):
                     values.append(variant.decode(data))
                     if reading != _LENIENT:
