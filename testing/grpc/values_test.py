@@ -24,6 +24,7 @@ import pytest
 from google.protobuf import message_factory
 
 import rpcnet
+from rpcnet import codec
 
 BINARIES = Path(os.environ["BINARIES"])
 ROUNDS = int(os.environ.get("ROUNDS", "100"))
@@ -192,6 +193,13 @@ def serve(description: Any, excluded: str = "") -> Iterator[Service]:
 def in_temporary_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(tmp_path)
+
+
+@pytest.fixture(autouse=True)
+def values_as_on_the_wire(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keeps the spelling of texts and the order of sets, which Python's own types would lose."""
+    for name in ("native", "set_of"):
+        monkeypatch.setattr(codec, name, lambda _, plain, is_received=False: plain)
 
 
 def test_random_values_are_the_same_or_refused_when_generating() -> None:

@@ -57,7 +57,7 @@ process.env.ORIGIN = site;
 const server = JSON.parse((await start(`${BINARIES}/languages`, [], /^\{/)).line);
 process.env.NEXT_PUBLIC_RPC_URL = server.ws;
 const source = ["--input", server.wss, "--ca", server.ca, "--service", "Behaviour", "--service", "Callback"];
-run(`${BINARIES}/rpcnet`, ["gen", "typescript", "--native", "--timeout", "60s", ...source, "--output", "generated.ts"]);
+run(`${BINARIES}/rpcnet`, ["gen", "typescript", "--timeout", "60s", ...source, "--output", "generated.ts"]);
 buildSync({ entryPoints: ["generated.ts"], outfile: "api.js" });
 
 function script(program, ...args) {

@@ -126,27 +126,20 @@ def test_mypy_and_the_runtime_accept_arrays_for_lists(directory, stub):
 
 
 HANDLERS = """
-from collections.abc import Awaitable
-
 import arrays
-import native_arrays
 import numpy
 from numpy.typing import NDArray
 
-class Model(native_arrays.ArraysHandler):
+class Model(arrays.ArraysHandler):
     def floats(self, value: list[float]) -> NDArray[numpy.float32]:
         return numpy.ones(2, numpy.float32)
 
     async def matrix(self, value: list[list[float]]) -> NDArray[numpy.float32]:
         return numpy.ones((2, 2), numpy.float32)
-
-def delegate(inner: arrays.ArraysHandler) -> Awaitable[list[float]] | list[float]:
-    return inner.floats([])
 """
 
 
-def test_only_native_handler_protocols_return_arrays_for_lists(directory, generate, server, arrays):
-    generate("native_arrays", server["tcp"].removeprefix("tcp://"), "--service", "Arrays", "--native")
+def test_handler_protocols_return_arrays_for_lists(directory, arrays):
     (directory / "array_handlers.py").write_text(HANDLERS)
     cache = Path(os.environ["WORK"]) / "python-mypy-generated"
     mypy = [sys.executable, "-m", "mypy", "--strict", "--cache-dir", cache]

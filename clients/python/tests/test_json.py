@@ -12,6 +12,8 @@ from conftest import parse_targets, started
 import rpcnet
 from rpcnet import arguments_from_json, arguments_to_json, from_json, to_json
 
+RESPELLED = {"Chrono", "Hidden", "Jiff", "TimeCrate", "Sets"}
+
 
 def post(targets, method, body):
     """Returns the body of the gateway's response, also for an error."""
@@ -36,10 +38,9 @@ def server(directory):
         yield parse_targets(line)
 
 
-@pytest.mark.parametrize("style", [[], ["--native"]])
-def test_random_values_convert_as_in_the_gateway(generate, server, style):
+def test_random_values_convert_as_in_the_gateway(generate, server):
     address = server["tcp"].removeprefix("tcp://")
-    m = generate(f"json_values{len(style)}", address, "--service", "Values", "--ca", server["ca"], *style)
+    m = generate("json_values", address, "--service", "Values", "--ca", server["ca"])
     with rpcnet.BlockingClient(server["unix"]) as client:
         values = m.ValuesBlockingClient(client)
         kinds, converted = values.kinds(), set()
@@ -52,17 +53,17 @@ def test_random_values_convert_as_in_the_gateway(generate, server, style):
             try:
                 value = from_json(written, m.Sample)
             except ValueError as error:
-                assert style and "no form as a timedelta" in str(error)
+                assert "no form as a timedelta" in str(error)
                 continue
             values.verify(seed, value)
             assert post(server, "Values.verify", arguments_to_json(values.verify, seed, value=value)) == "null"
             text = to_json(values.sample(seed))
             values.verify(seed, from_json(text, values.sample))
-            # Native values have other spellings, such as `+00:00` for `Z`.
-            assert style or parsed(text) == parsed(written)
+            # Times and sets have other spellings, such as `+00:00` for `Z`.
+            assert value.variant in RESPELLED or parsed(text) == parsed(written), value.variant
             converted.add(seed % kinds)
         # Nearly all `NestedOptions` contain `Some(None)`, and random durations are too long for a `timedelta`.
-        assert len(converted) >= kinds - 1 - len(style)
+        assert len(converted) >= kinds - 2
 
 
 def test_known_values_convert_as_in_the_gateway(api, targets):
@@ -70,7 +71,8 @@ def test_known_values_convert_as_in_the_gateway(api, targets):
     assert len(names) > 20
     with rpcnet.BlockingClient(targets["unix"]) as client:
         patterns = api.PatternsBlockingClient(client)
-        for name in set(names) - {"nested_options", "größe"}:
+        # `standard` has a duration that is too long for a `timedelta`.
+        for name in set(names) - {"nested_options", "größe", "standard"}:
             samples, check = getattr(patterns, f"samples_{name}"), getattr(api.PatternsClient, f"check_{name}")
             values = from_json(post(targets, f"Patterns.samples_{name}", "{}"), samples)
             assert values == samples()

@@ -3,7 +3,9 @@
 import dataclasses
 import json
 import math
+from datetime import timedelta
 from enum import Enum
+from ipaddress import ip_address
 
 import msgpack
 import pytest
@@ -33,7 +35,10 @@ def known_values(m):
             m.Floats(0.10000000149011612, 0.1),
             m.Floats(3.4028234663852886e38, 1.7976931348623157e308),
         ],
-        "texts": [m.Texts("", "a", "127.0.0.1"), m.Texts("\ufeffGrüße,\0 世界 🦀" * 20, "🦀", "::1")],
+        "texts": [
+            m.Texts("", "a", ip_address("127.0.0.1")),
+            m.Texts("\ufeffGrüße,\0 世界 🦀" * 20, "🦀", ip_address("::1")),
+        ],
         "blobs": [m.Blobs(b"", b"", [0, 0]), m.Blobs(data, data, [1, 255])],
         "nested_options": [m.NestedOptions(), m.NestedOptions(Some(None), Some(None)), m.NestedOptions(Some(0))],
         "integer_keys": [m.IntegerKeys({-1: "a", 300: "b"}, {1: True, 2**64 - 1: False})],
@@ -70,8 +75,8 @@ def known_values(m):
         "generic": [m.Page_Page_Color([m.Page_Color([m.Color.GREEN])], 2)],
         "transparent": ["a"],
         "standard": [
-            m.Standard(m.Duration(1, 2), m.Result_u32_StringOk(1), [1, 300]),
-            m.Standard(m.Duration(2**64 - 1, 999_999_999), m.Result_u32_StringErr("a"), []),
+            m.Standard(m.Duration(1, 2), m.Result_u32_StringOk(1), {1, 300}),
+            m.Standard(m.Duration(2**64 - 1, 999_999_999), m.Result_u32_StringErr("a"), set()),
         ],
         "keywords": [m.Keywords(class_=1, from_=2, self_=3, None_=4, int=5, constructor=6, _proto__=7)],
         "größe": [m.Größe(maß=1, 名前=m.Grüße.FRÜH), m.Größe(maß=2, 名前=m.Grüße.SPÄT)],
@@ -82,11 +87,21 @@ def known_values(m):
 def test_each_pattern_has_the_same_values_in_both_directions(api, patterns):
     known = known_values(api)
     assert {f"samples_{name}" for name in known} == {name for name in dir(patterns) if name.startswith("samples_")}
+    del known["standard"]
     for name, values in known.items():
         # The text also tells 2 from 2.0, and 0.0 from -0.0.
         assert repr(getattr(patterns, f"samples_{name}")()) == repr(values)
         assert repr([getattr(patterns, name)(value) for value in values]) == repr(values)
         getattr(patterns, f"check_{name}")(values)
+
+
+def test_duration_that_is_too_long_for_python_can_only_be_sent(api, patterns):
+    short, long = known_values(api)["standard"]
+    patterns.check_standard([short, long])
+    echoed = patterns.standard(short)
+    assert (echoed, echoed.time.nanosecond) == (dataclasses.replace(short, time=timedelta(seconds=1)), 2)
+    with pytest.raises(RpcError, match="no form as a timedelta"):
+        patterns.standard(long)
 
 
 def test_values_that_do_not_fit_are_not_sent(api, patterns):
@@ -221,7 +236,7 @@ def test_unusual_types_have_the_form_of_serde(unusual):
             m.Names(*range(8)),
             pack({it["name"]: n for n, it in enumerate(UNUSUAL["Names"]["struct"]["named"])}),
         ),
-        ("Level", m.Level.LOW, pack("low")),
+        ("Level", m.Level("low"), pack("low")),
         ("Level", m.Level("_x_"), pack("_x_")),
         ("Level", UnknownVariant("newer"), pack("newer")),
         ("Flat", m.Flat(mode=m.ModeOff(), rest={"a": 1}), pack({"Off": None, "a": 1})),

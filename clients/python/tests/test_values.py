@@ -6,7 +6,6 @@ import ipaddress
 import json
 import pickle
 import subprocess
-import sys
 import urllib.error
 import urllib.request
 import uuid
@@ -32,21 +31,15 @@ def server(directory):
 
 
 @pytest.fixture(scope="module")
-def modules(generate, server):
+def m(generate, server):
     address = server["tcp"].removeprefix("tcp://")
-    options = ["--service", "Values", "--ca", server["ca"]]
-    return {"plain": generate("plain", address, *options), "native": generate("native", address, *options, "--native")}
+    return generate("values", address, "--service", "Values", "--ca", server["ca"])
 
 
 @pytest.fixture(scope="module")
 def client(server):
     with rpcnet.BlockingClient(server["unix"]) as client:
         yield client
-
-
-@pytest.fixture(params=["plain", "native"])
-def m(request, modules):
-    return modules[request.param]
 
 
 @pytest.fixture
@@ -86,7 +79,7 @@ def test_random_values_keep_their_value(values):
 JSON_LIMITS = ["JSON cannot represent"]
 
 
-def test_random_values_pass_the_gateway(modules, client, server):
+def test_random_values_pass_the_gateway(values, server):
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
     def post(method, body):
@@ -104,10 +97,10 @@ def test_random_values_pass_the_gateway(modules, client, server):
                 raise Refused(error.read().decode()) from None
         post("verify", f'{{"seed": {seed}, "value": {value}}}')
 
-    check_seeds(modules["plain"].ValuesBlockingClient(client).kinds(), 10, trip, JSON_LIMITS)
+    check_seeds(values.kinds(), 10, trip, JSON_LIMITS)
 
 
-def test_random_values_pass_the_command(modules, client, server):
+def test_random_values_pass_the_command(values, server):
     def call(method, arguments):
         command = [BINARIES / "rpcnet", "call", server["unix"], f"Values.{method}", arguments, "--format", "json"]
         return subprocess.run(command, capture_output=True, encoding="utf-8", check=False)
@@ -119,7 +112,7 @@ def test_random_values_pass_the_command(modules, client, server):
         verified = call("verify", f'{{"seed": {seed}, "value": {sample.stdout}}}')
         assert (verified.returncode, verified.stderr) == (0, ""), sample.stdout
 
-    check_seeds(modules["plain"].ValuesBlockingClient(client).kinds(), 3, trip, JSON_LIMITS)
+    check_seeds(values.kinds(), 3, trip, JSON_LIMITS)
 
 
 def record(m, **changes):
@@ -132,7 +125,7 @@ def chrono(m, **changes):
     return m.SampleChrono(m.Chrono(**{**fields, "date": date(2001, 2, 3), "time": time(4, 5, 6, 7), **changes}))
 
 
-def test_native_values_can_be_sent_in_both_styles(m, values):
+def test_native_values_can_be_sent(m, values):
     shown = values.show(record(m))
     assert "uuid: 00000000-0000-0000-0000-000000000001" in shown and "decimal: 1.50, address: ::1" in shown
     assert "decimal: 1000," in values.show(record(m, decimal=Decimal("1E+3"), uuid=str(ID)))
@@ -164,32 +157,20 @@ def test_values_that_would_change_are_refused(m, values):
         assert (raised.value.kind, raised.value.executed) == (ErrorKind.SERIALIZATION, Executed.NO)
 
 
-def test_only_the_native_style_changes_received_types(modules, client):
-    def types(style, variant):
-        values = modules[style].ValuesBlockingClient(client)
+def test_received_values_have_native_types(values):
+    def fields(variant):
         samples = (values.sample(seed) for seed in reversed(range(values.kinds())))
         value = next(sample.value for sample in samples if sample.variant == variant)
         return [getattr(value, field.name) for field in dataclasses.fields(value)]
 
-    for variant, plain, native in [
-        ("Record", [str, str, str, str, int], [uuid.UUID, str, Decimal, object, int]),
-        ("Jiff", [str] * 5, [datetime, datetime, date, time, timedelta]),
-        ("TimeCrate", [str] * 4, [datetime, str, date, time]),
-        ("Job", [modules["plain"].Duration, modules["plain"].SystemTime], [timedelta, datetime]),
-        ("Sets", [list, bytes, list, dict], [set, set, set, dict]),
+    for variant, native in [
+        ("Record", [uuid.UUID, str, Decimal, object, int]),
+        ("Jiff", [datetime, datetime, date, time, timedelta]),
+        ("TimeCrate", [datetime, str, date, time]),
+        ("Job", [timedelta, datetime]),
+        ("Sets", [set, set, set, dict]),
     ]:
-        assert [type(value) for value in types("plain", variant)] == plain
-        assert all(map(isinstance, types("native", variant), native)), variant
-
-
-def test_type_checker_accepts_native_values_for_a_plain_module(modules, directory):
-    program = directory / "uses_natives.py"
-    program.write_text(
-        "import datetime, uuid\nimport plain\n"
-        "sets = plain.Sets({'a'}, b'', {uuid.uuid4()}, {datetime.datetime.now(datetime.UTC): 1})\n"
-        "text: str = sets.ids[0]\n"
-    )
-    subprocess.run([sys.executable, "-m", "mypy", "--strict", "--cache-dir=/dev/null", program], check=True, cwd=directory)
+        assert all(map(isinstance, fields(variant), native)), variant
 
 
 def test_field_that_was_not_set_is_left_alone(m, values):
@@ -214,10 +195,8 @@ def test_pydantic_keeps_variants_with_the_same_fields_apart(m):
     assert adapter.validate_python({"value": "1", "variant": "Ok"}) == m.Result_u32_StringOk(1)
 
 
-def test_members_for_symbols_have_stable_names(modules):
-    plain, native = modules["plain"].Operator, modules["native"].Operator
-    assert list(plain.__members__) == list(native.__members__) == ["LT", "GT"]
-    assert not hasattr(plain, "V__")
+def test_members_for_symbols_have_stable_names(m):
+    assert list(m.Operator.__members__) == ["LT", "GT"]
 
 
 async def test_method_that_a_handler_only_inherits_fails(m):

@@ -5,5 +5,8 @@ export const hasType = (value: unknown, name: string) => Object.prototype.toStri
 export const isBytes = (value: unknown): value is Uint8Array =>
   ArrayBuffer.isView(value) && hasType(value, "Uint8Array");
 
+export const isList = (value: unknown): value is ArrayLike<unknown> =>
+  Array.isArray(value) || (ArrayBuffer.isView(value) && "length" in value);
+
 /** Recognizes a string without lone surrogates, whose category is `Cs`. */
 export const isText = (value: unknown): value is string => typeof value === "string" && !/\p{Cs}/u.test(value);

@@ -12,6 +12,7 @@ import { bindToRequest, isWorkerd } from "./workerd.js";
 export { type Channel, Client, type ClientStatus, type ConnectionState } from "./client.js";
 export { Float, SOME_NULL } from "./codec/msgpack.js";
 export type { Tensor } from "./codec/tensor.js";
+export type { Times, TimeTexts } from "./codec/times.js";
 export type { BigIntArray, Bytes, Codec, NumberArray, View } from "./codec/values.js";
 export {
   ApplicationError,

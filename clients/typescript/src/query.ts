@@ -92,6 +92,7 @@ export function stableKey(value: unknown): Json {
   // Unlike `instanceof`, the tag also identifies the objects of other frames and of jsdom.
   const tag = Object.prototype.toString.call(value).slice("[object ".length, -1);
   if (ArrayBuffer.isView(value) && tag !== "DataView") return Array.from(value as Uint8Array, stableKey);
+  if (tag.startsWith("Temporal.")) return { $temporal: String(value) };
   switch (tag) {
     case "Object":
       return objectKey(value);

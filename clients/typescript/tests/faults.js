@@ -130,6 +130,12 @@ export async function a_stopped_server_counts_as_a_lost_connection(settings) {
   equal(await (await connect(settings, "stopped")).call(method, { data }), data);
 }
 
+export async function a_stream_that_a_drain_has_cut_fails_unless_it_can_resume(settings) {
+  const method = new Method({ ...Behaviour.numbers.definition, resume: undefined });
+  const items = (await connect(settings, "cut_stream")).stream(method, { to: 3n, batch: 1n, from: 0n });
+  await fails(collect(items), "connection");
+}
+
 export async function a_director_keeps_its_connection_when_it_loses_a_worker(settings) {
   const method = new Method({ ...Behaviour.echo.definition, idempotent: true });
   const client = await connect(settings, "lost_worker");

@@ -1,11 +1,11 @@
 // The JSON of generated types is the one that a real gateway writes and reads. These tests run only in Node.
 
+import { Float } from "rpcnet";
 import { fromJson, toJson } from "rpcnet/json";
 
 import { Arrays, BufferedCodec } from "./generated/arrays.js";
 import { Patterns } from "./generated/languages.js";
-import * as native from "./generated/values-native.js";
-import * as plain from "./generated/values.js";
+import * as module from "./generated/values.js";
 import { ensure, equal, open, range } from "./support.js";
 
 /** Returns the body of the gateway's response, also for an error. */
@@ -26,28 +26,26 @@ function errorOf(convert) {
 }
 
 export async function random_values_convert_as_in_the_gateway({ values }) {
-  for (const module of [plain, native]) {
-    const client = new module.ValuesClient(await open(values.ws));
-    const [kinds, converted] = [await client.kinds(), new Set()];
-    for (const seed of range(10 * kinds)) {
-      const [written, sample] = [await post(values, module.Values.sample, { seed }), await client.sample({ seed })];
-      if (written.includes("JSON cannot represent")) {
-        const message = errorOf(() => toJson(module.SampleCodec, sample));
-        ensure(message.includes("JSON cannot represent"), message);
-        continue;
-      }
-      const value = fromJson(module.SampleCodec, written);
-      equal(value, sample);
-      converted.add(seed % kinds);
-      // In the native style, the 2.0 of a `serde_json::Value` is the number 2.
-      if (module === native && /AnyValue|Custom/.test(written)) continue;
-      await client.verify({ seed, value });
-      equal(await post(values, module.Values.verify, { seed, value }), "null");
-      equal(normalized(toJson(module.SampleCodec, sample)), normalized(written));
+  const client = new module.ValuesClient(await open(values.ws));
+  const [kinds, converted] = [await client.kinds(), new Set()];
+  for (const seed of range(10 * kinds)) {
+    const [written, sample] = [await post(values, module.Values.sample, { seed }), await client.sample({ seed })];
+    if (written.includes("JSON cannot represent")) {
+      const message = errorOf(() => toJson(module.SampleCodec, sample));
+      ensure(message.includes("JSON cannot represent"), message);
+      continue;
     }
-    // Nearly all `NestedOptions` contain `Some(None)`.
-    ensure(converted.size >= kinds - 1, "some kinds were never converted");
+    const value = fromJson(module.SampleCodec, written);
+    equal(value, sample);
+    converted.add(seed % kinds);
+    // The 2.0 of a `serde_json::Value` is the number 2.
+    if (/AnyValue|Custom/.test(written)) continue;
+    await client.verify({ seed, value });
+    equal(await post(values, module.Values.verify, { seed, value }), "null");
+    equal(normalized(toJson(module.SampleCodec, sample)), normalized(written));
   }
+  // Nearly all `NestedOptions` contain `Some(None)`.
+  ensure(converted.size >= kinds - 1, "some kinds were never converted");
 }
 
 export async function known_values_convert_as_in_the_gateway({ languages }) {
@@ -58,6 +56,7 @@ export async function known_values_convert_as_in_the_gateway({ languages }) {
     const [samples, check] = [Patterns[name], Patterns[name.replace("samples", "check")]];
     const values = fromJson(samples.definition.response, await post(languages, samples, {}));
     equal(values, await client.call(samples, {}));
+    if (name === "samplesAny") values[1].real = new Float(values[1].real);
     if (name !== "samplesOneWay") equal(await post(languages, check, { values }), "null");
   }
 }

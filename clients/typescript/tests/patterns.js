@@ -38,10 +38,10 @@ const LAST = {
   recursive: { value: 1, children: [leaf(2), leaf(3)], next: leaf(4) },
   generic: { items: [{ items: ["Green"], next: null }], next: 2 },
   transparent: "a",
-  standard: { time: { secs: U64_MAX, nanos: 999_999_999 }, result: { tag: "Err", value: "a" }, set: [] },
+  standard: { time: { secs: U64_MAX, nanos: 999_999_999 }, result: { tag: "Err", value: "a" }, set: new Set() },
   keywords: { class: 1, from: 2, self: 3, None: 4, int: 5, constructor: 6, ["__proto__"]: 7 },
   größe: { maß: 2, 名前: "Spät" },
-  any: { whole: 2, real: new Float(2), large: U64_MAX, list: ["a", true, -1] },
+  any: { whole: 2, real: 2, large: U64_MAX, list: ["a", true, -1] },
 };
 
 export async function all_patterns_keep_their_values(settings) {
@@ -58,7 +58,9 @@ export async function all_patterns_keep_their_values(settings) {
   for (const name of Object.keys(LAST)) {
     try {
       const values = await client[`samples${suffix(name)}`]();
-      await client[`check${suffix(name)}`]({ values });
+      // In a value without a type, only a `Float` is sent as 2.0.
+      const sent = name === "any" ? values.map((value) => value && { ...value, real: new Float(value.real) }) : values;
+      await client[`check${suffix(name)}`]({ values: sent });
       for (const value of values) equal(await client[name]({ value }), value);
       equal(values.at(-1), LAST[name]);
     } catch (error) {

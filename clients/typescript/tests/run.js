@@ -53,15 +53,15 @@ generate("dialer", "--input", `${CONFORMANCE}/dialer.lock`);
 generate("revised", "--input", `${CONFORMANCE}/revised.lock`);
 generate("unusual", "--input", "unusual.lock");
 generate("values", "--input", values.wss, "--ca", values.ca, "--service", "Values");
-generate("values-native", "--input", values.wss, "--ca", values.ca, "--service", "Values", "--native");
 generate("arrays", "--input", arrays.wss, "--ca", arrays.ca, "--service", "Arrays");
 generate("plain", "--input", plain.wss, "--ca", plain.ca, "--service", "Lamp");
 const strict = ["--strict", "--noUnusedLocals", "--noUnusedParameters", "--exactOptionalPropertyTypes"];
-const names = ["languages", "conformance", "dialer", "revised", "unusual", "values", "values-native", "arrays", "plain"];
+const names = ["languages", "conformance", "dialer", "revised", "unusual", "values", "arrays", "plain"];
 const modules = names.map((name) => `generated/${name}.ts`);
 // The package's declarations must not need the types of browsers.
 const target = ["--target", "es2022", "--module", "nodenext", "--lib", "es2022", "--types", "node"];
-run("tsc", ...strict, "--erasableSyntaxOnly", ...target, ...modules, "types.ts", "array-types.ts");
+run("tsc", ...strict, "--erasableSyntaxOnly", ...target, ...modules, "types.ts", "array-types.ts", "time-types.ts");
+run("tsc", "--strict", "--noEmit", "--target", "esnext", "--module", "nodenext", "temporal-types.ts");
 const typed = ["query-types.ts", "opentelemetry-types.ts"];
 run("tsc", "--strict", "--noEmit", "--skipLibCheck", "--target", "es2022", "--module", "nodenext", ...typed);
 const ofPage = ["--strict", "--noEmit", "--skipLibCheck", "--target", "es2022", "--module", "nodenext", "page-types.ts"];

@@ -127,6 +127,8 @@ const SCRIPTS = {
     else peer.first.stream(LANE, ECHO);
   },
   stopped: thenEcho((peer) => peer.stream(LANE, response(0x24))),
+  /** Ends a stream after one item, as a drain does. */
+  cut_stream: (peer) => peer.stream(STREAMING, [...STARTED, ...frame(0xa1, [0]), ...response(0x24), ...frame(0xa1)], true),
   /** Fails the first request of each connection. */
   lost_worker: (peer) => peer.stream(LANE, peer.requests === 0 ? forwarded(0x24, 3) : ECHO),
   slow_worker: (peer) => peer.stream(LANE, forwarded(0x22, peer.requests === 0 ? 1 : 3)),

@@ -28,6 +28,8 @@ function show(value) {
   if (value instanceof Number) return `Float(${value})`;
   if (value instanceof Uint8Array) return `Bytes(${value.length > 1000 ? digest(value) : value})`;
   if (Array.isArray(value)) return `[${value.map(show)}]`;
+  if (value instanceof Set) return `Set${show([...value])}`;
+  if (value instanceof URL) return `URL(${value})`;
   const entries = value instanceof Map ? [...value] : Object.entries(value);
   return `${value instanceof Map ? "Map" : ""}{${entries.map((entry) => entry.map(show).join(":")).sort()}}`;
 }

@@ -2,7 +2,7 @@
 
 import { codec, SOME_NULL } from "rpcnet";
 
-import { AliasedCodec, Map_Codec, MixedCodec, Promise_Codec } from "./generated/unusual.js";
+import { AliasedCodec, Map_Codec, MarkCodec, MixedCodec, Promise_Codec } from "./generated/unusual.js";
 import { ensure, equal } from "./support.js";
 
 const map = (object) => new Map(Object.entries(object));
@@ -38,6 +38,11 @@ export function a_map_stands_beside_a_tag() {
   converts(Map_Codec, { value: "Table", data: map({ a: 1 }) }, map({ value: "Table", a: 1 }));
   converts(Map_Codec, { value: "Empty" }, map({ value: "Empty" }));
   refuses(() => Map_Codec.encode({ value: "Table", data: map({ value: 1 }) }), "flattened keys");
+}
+
+export function a_system_time_stands_beside_a_tag() {
+  const wire = map({ type: "Stamp", secs_since_epoch: 60, nanos_since_epoch: 7 });
+  converts(MarkCodec, { type: "Stamp", value: "1970-01-01T00:01:00.000000007Z" }, wire);
 }
 
 export function unknown_variants_are_received_but_never_sent() {
@@ -90,6 +95,38 @@ export function a_variant_that_lacks_a_required_field_is_chosen_only_if_no_other
   refuses(() => vague.decode(map({ id: 1 })), "exactly one");
 }
 
+const numbers = codec.list(codec.u32);
+const pair = (second) => codec.lazy(() => codec.struct([id, { name: "y", codec: codec.u8, ...second }]));
+const tagged = (...keys) => codec.withTag(keys, [{ name: "Pair", codec: pair() }, { name: "Empty" }]);
+
+export function a_variant_that_rust_can_tell_apart_is_sent() {
+  for (const [First, Second, value] of [
+    [pair(), numbers, [1]],
+    [pair(), numbers, [1, 2, 3]],
+    [pair(), numbers, [1, 256]],
+    [pair({ codec: codec.option(codec.u8), optional: true }), numbers, [1]],
+    [tagged("type"), numbers, []],
+    [tagged("type"), codec.list(numbers), [[1]]],
+    [tagged("type"), codec.list(codec.string), ["Empty", "more"]],
+    [codec.bytes, codec.string, "a Vec<u8> is no text"],
+    [codec.struct([id]), numbers, [1]],
+  ]) {
+    equal(untagged({ First, Second }).encode({ tag: "Second", value }), value);
+  }
+}
+
+export function numbers_that_rust_sends_as_text_arrive_as_numbers() {
+  const number = (text) => map({ "$serde_json::private::Number": text });
+  for (const text of ["19.90", "100.00", "1e3", "-0.50", "0.00"]) {
+    equal(codec.json.decode(map({ prices: [number(text)] })), { prices: [Number(text)] });
+    for (const type of [codec.f64, codec.f32]) equal(codec.list(type).decode([number(text)]), [Number(text)]);
+  }
+  for (const text of ["0.1234567890123456789012", "100000000000000000000", "1e-999"]) {
+    equal(codec.json.encode(codec.json.decode(number(text))), number(text));
+    equal(codec.f64.decode(number(text)), Number(text));
+  }
+}
+
 export function a_variant_that_rust_would_read_as_an_earlier_one_is_not_sent() {
   for (const [First, Second, value] of [
     [codec.struct([id]), codec.struct([id, items]), { id: 1, items: [] }],
@@ -97,6 +134,17 @@ export function a_variant_that_rust_would_read_as_an_earlier_one_is_not_sent() {
     [codec.f64, codec.i64, 1n],
     [codec.f32, codec.u64, 2n ** 64n - 1n],
     [codec.string, codec.bytes, Uint8Array.of(97)],
+    [pair(), numbers, [1, 2]],
+    [pair(), codec.bytes, Uint8Array.of(1, 2)],
+    [pair(), codec.map(codec.u64, codec.u8), new Map([[0n, 1], [1n, 2]])],
+    [pair({ optional: true }), numbers, [1]],
+    [codec.list(pair()), codec.list(numbers), [[1, 2]]],
+    [tagged("type"), codec.json, ["Pair", 1, 2]],
+    [tagged("type"), codec.json, ["Empty"]],
+    [tagged("type"), numbers, [1]],
+    [tagged("type", "data"), codec.json, ["Pair", { id: 1, y: 2 }]],
+    [codec.buffer, codec.string, "text"],
+    [codec.list(codec.buffer), codec.list(codec.string), ["text"]],
   ]) {
     refuses(() => untagged({ First, Second }).encode({ tag: "Second", value }), "would not read as First");
   }

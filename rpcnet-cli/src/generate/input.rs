@@ -6,53 +6,40 @@ use rpcnet_schema::{ServiceDescription, TypeDefinition, Variant};
 
 use super::{peer_schema::PeerSchema, unify};
 
-/// Which types and names a module has.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Style {
-    /// Received values have the types of the wire, such as text for a UUID. Clashing names get `_` in their order.
-    Plain,
-    /// Received values have the language's own types, and no name depends on an order.
-    Native,
-}
-
 pub(super) struct Input {
     /// The services without their types, each with the description that servers compare.
     pub(super) services: Vec<(ServiceDescription, Option<PeerSchema>)>,
     /// The types of all services.
     pub(super) types: ServiceDescription,
-    pub(super) style: Style,
-    /// The names whose meaning depends on the order of their declarations.
-    unstable: RefCell<BTreeSet<String>>,
+    /// The identifiers that several declarations want.
+    clashes: RefCell<BTreeSet<String>>,
 }
 
 impl Input {
     /// Fails if a type is not defined, or is only another name for itself.
-    pub(super) fn new(mut services: Vec<ServiceDescription>, style: Style) -> Result<Self, String> {
+    pub(super) fn new(mut services: Vec<ServiceDescription>) -> Result<Self, String> {
         let schemas: Vec<_> = services.iter().map(PeerSchema::of).collect();
-        let (mut types, clashing) = unify::unify(&mut services, style)?;
-        if style == Style::Native {
-            remove_aliases(&mut types);
-        }
+        let (mut types, clashing) = unify::unify(&mut services)?;
+        remove_aliases(&mut types);
         let services = services.into_iter().zip(schemas).collect();
-        Ok(Self { services, types, style, unstable: RefCell::new(clashing) })
+        Ok(Self { services, types, clashes: RefCell::new(clashing) })
     }
 
     /// Records that several declarations want this identifier.
     pub(super) fn note_clash(&self, identifier: &str) {
-        self.unstable.borrow_mut().insert(identifier.to_owned());
+        self.clashes.borrow_mut().insert(identifier.to_owned());
     }
 
-    /// Returns a warning if a name of the module can change its meaning.
+    /// Returns a warning if a declaration has taken the name of another one.
     pub(super) fn warning(&self) -> Option<String> {
         const LISTED_MAX: usize = 10;
-        let unstable = self.unstable.borrow();
-        let names: Vec<_> = unstable.iter().take(LISTED_MAX).map(|name| format!("`{name}`")).collect();
-        let more = if unstable.len() > LISTED_MAX { " and more" } else { "" };
-        let option = if self.style == Style::Plain { ", or pass `--native`" } else { "" };
+        let clashes = self.clashes.borrow();
+        let names: Vec<_> = clashes.iter().take(LISTED_MAX).map(|name| format!("`{name}`")).collect();
+        let more = if clashes.len() > LISTED_MAX { " and more" } else { "" };
         (!names.is_empty()).then(|| {
             format!(
-                "several declarations want the same name, so their order decides which one gets it: {}{more}; give \
-                 them different names{option}",
+                "several declarations want the same name, so all but one get a suffix: {}{more}; give them \
+                 different names",
                 names.join(", ")
             )
         })

@@ -6,7 +6,7 @@ use rpcnet::reflection::ServiceDescription;
 
 use super::{
     file::{ExistingFile, GeneratedFile},
-    input::{Input, Style},
+    input::Input,
     proto, python, typescript,
 };
 use crate::output::print_warnings;
@@ -14,8 +14,8 @@ use crate::output::print_warnings;
 /// The language of a generated file, with its options.
 #[derive(Clone, Copy)]
 pub(crate) enum Kind<'a> {
-    Python { native: bool },
-    Typescript { native: bool },
+    Python,
+    Typescript,
     Proto { package: Option<&'a str> },
 }
 
@@ -44,12 +44,12 @@ impl Kind<'_> {
         path: &Path,
     ) -> Result<(GeneratedFile, Option<String>), Box<dyn Error>> {
         let existing = ExistingFile::read(path.to_owned())?;
-        let (native, comment, generate): (_, _, Generator) = match self {
-            Self::Python { native } => (native, "#", python::generate),
-            Self::Typescript { native } => (native, "//", typescript::generate),
+        let (comment, generate): (_, Generator) = match self {
+            Self::Python => ("#", python::generate),
+            Self::Typescript => ("//", typescript::generate),
             Self::Proto { package } => return Ok((proto::generate(services, package, existing)?, None)),
         };
-        let input = Input::new(services, if native { Style::Native } else { Style::Plain })?;
+        let input = Input::new(services)?;
         let code = generate(&input)?;
         Ok((existing.replaced_by(comment, &code), input.warning()))
     }

@@ -42,9 +42,9 @@ pub(crate) struct Gen {
 #[derive(Debug, clap::Subcommand)]
 enum Language {
     /// Write a TypeScript module with types, clients and handler interfaces
-    Typescript(Module),
+    Typescript(Job),
     /// Write a Python module with types, clients and handler protocols
-    Python(Module),
+    Python(Job),
     /// Write a .proto file for gRPC clients, which keeps the field numbers of the existing file
     Proto(proto::ProtoFile),
 }
@@ -72,40 +72,25 @@ struct Job {
     options: ConnectionOptions,
 }
 
-#[derive(Debug, clap::Args)]
-struct Module {
-    /// Give received values the language's own types, such as dates and sets; recommended for new code
-    ///
-    /// Without this option, such values can be sent, but arrive as text, lists and structs. The option also makes the
-    /// names of fields, variants and methods independent of their order.
-    #[arg(long)]
-    native: bool,
-
-    #[command(flatten)]
-    job: Job,
-}
-
 impl Gen {
     pub(crate) async fn run(self) -> Result<ExitCode, Box<dyn Error>> {
         match self.language {
-            Some(Language::Typescript(module)) => module.run(Kind::Typescript { native: module.native }).await,
-            Some(Language::Python(module)) => module.run(Kind::Python { native: module.native }).await,
+            Some(Language::Typescript(job)) => job.run(Kind::Typescript).await,
+            Some(Language::Python(job)) => job.run(Kind::Python).await,
             Some(Language::Proto(file)) => file.run().await,
             None => Ok(self.rust.ok_or("pass `--input FILE`, or a language")?.run()),
         }
     }
 }
 
-impl Module {
+impl Job {
     /// Writes or checks the module.
     async fn run(&self, kind: Kind<'_>) -> Result<ExitCode, Box<dyn Error>> {
-        let services = self.job.services().await?;
+        let services = self.services().await?;
         print_warnings(services.iter().flat_map(ServiceDescription::warnings))?;
-        self.job.finish(kind, services)
+        self.finish(kind, services)
     }
-}
 
-impl Job {
     async fn services(&self) -> Result<Vec<ServiceDescription>, Box<dyn Error>> {
         Ok(select(self.input.read_documented(&self.options).await?, &self.services)?)
     }

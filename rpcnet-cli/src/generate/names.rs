@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use unicode_normalization::UnicodeNormalization;
 
-use super::input::{Input, Style};
+use super::input::Input;
 
 /// The identifiers of a module, a class or a function.
 #[derive(Clone, Debug)]
@@ -46,10 +46,7 @@ impl Scope {
     /// Returns identifiers for the members of a class or function within this scope. `convert` changes their case.
     pub(super) fn members(&self, names: &[&str], convert: impl Fn(&str) -> String, input: &Input) -> Vec<String> {
         let free = |name: &str| unused(identifier(&convert(name)), |name| self.is_taken(name));
-        let wanted = match input.style {
-            Style::Plain => names.iter().map(|name| free(name)).collect(),
-            Style::Native => independent_of_order(names, free),
-        };
+        let wanted = independent_of_order(names, free);
         let mut own = BTreeSet::new();
         let add = |wanted: String| {
             if own.contains(&wanted) {
@@ -62,7 +59,7 @@ impl Scope {
         wanted.into_iter().map(add).collect()
     }
 
-    /// Adds identifiers for the variants of an enum. Names that differ only in their symbols get them spelled out.
+    /// Adds identifiers for the variants of an enum. `convert` changes their case.
     pub(super) fn add_variants(
         &mut self,
         names: &[&str],
@@ -70,21 +67,7 @@ impl Scope {
         input: &Input,
     ) -> Vec<String> {
         let stable = independent_of_order(names, |name| identifier(&convert(name)));
-        if input.style == Style::Native {
-            return stable.iter().map(|name| self.add(name, input)).collect();
-        }
-        let plain: Vec<_> = names.iter().map(|name| identifier(&convert(name))).collect();
-        let counts = count(&plain);
-        let by_order: Vec<_> = plain.iter().map(|name| self.add(name, input)).collect();
-        let name_variant = |(index, by_order): (usize, String)| {
-            let name = names[index];
-            let is_unclear = counts.get(&*plain[index]) > Some(&1) || !name.contains(char::is_alphanumeric);
-            match is_unclear && spelled(name) != name {
-                true => self.add(&stable[index], input),
-                false => by_order,
-            }
-        };
-        by_order.into_iter().enumerate().map(name_variant).collect()
+        stable.iter().map(|name| self.add(name, input)).collect()
     }
 }
 
@@ -170,8 +153,8 @@ mod tests {
     }
 
     #[test]
-    fn native_names_of_members_never_pass_to_another_member() -> Result<(), String> {
-        let input = Input::new(Vec::new(), Style::Native)?;
+    fn names_of_members_never_pass_to_another_member() -> Result<(), String> {
+        let input = Input::new(Vec::new())?;
         let all = ["id", "@id", "$id", "class", "class_", "a-b", "a_b", "a.b", "<", "<=", "", "🦀", "-1", "+1", "1"];
         let named = |names: &[&'static str]| -> BTreeMap<_, _> {
             let identifiers = Scope::new(["class"]).members(names, str::to_owned, &input);
@@ -193,12 +176,22 @@ mod tests {
     }
 
     #[test]
-    fn plain_names_that_depend_on_their_order_cause_a_warning() -> Result<(), String> {
-        let input = Input::new(Vec::new(), Style::Plain)?;
-        assert_eq!(Scope::new(["class"]).members(&["class", "size"], str::to_owned, &input), ["class_", "size"]);
+    fn names_of_variants_do_not_depend_on_their_order() -> Result<(), String> {
+        let input = Input::new(Vec::new())?;
+        let named = |names: &[&str]| Scope::new([]).add_variants(names, str::to_uppercase, &input);
+        let mut reversed = named(&["<", "a-b", "a_b", "MB", "Mb"]);
+        reversed.reverse();
+        assert_eq!(named(&["Mb", "MB", "a_b", "a-b", "<"]), reversed);
         assert_eq!(input.warning(), None);
-        assert_eq!(Scope::new([]).members(&["@id", "id"], str::to_owned, &input), ["id", "id_"]);
-        assert!(input.warning().is_some_and(|warning| warning.contains("`id`") && warning.contains("`--native`")));
+        Ok(())
+    }
+
+    #[test]
+    fn types_that_want_one_identifier_cause_a_warning() -> Result<(), String> {
+        let input = Input::new(Vec::new())?;
+        let mut scope = Scope::new([]);
+        assert_eq!(["Page<Item>", "Page_Item"].map(|name| scope.add(name, &input)), ["Page_Item", "Page_Item_"]);
+        assert!(input.warning().is_some_and(|warning| warning.contains("`Page_Item`")));
         Ok(())
     }
 }

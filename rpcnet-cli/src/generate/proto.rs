@@ -7,7 +7,6 @@ use rpcnet::reflection::ServiceDescription;
 use super::{
     Job, Kind,
     file::{ExistingFile, GeneratedFile},
-    input::Style,
     proto_edits,
     unify::unify,
 };
@@ -33,7 +32,7 @@ pub(super) fn generate(
     package: Option<&str>,
     existing: ExistingFile,
 ) -> Result<GeneratedFile, Box<dyn Error>> {
-    let (shared, _) = unify(&mut services, Style::Native)?;
+    let (shared, _) = unify(&mut services)?;
     // The services of one file share their types, so one of them can carry all.
     if let Some(first) = services.first_mut() {
         first.types = shared.types;

@@ -7,20 +7,15 @@ use std::{
 
 use rpcnet_schema::{ServiceDescription, Type, TypeDefinition};
 
-use super::input::Style;
-
 /// Renames types until each name has one meaning in all services, and moves them into a description of their own. Also
 /// returns the names that one service keeps because it comes first.
 ///
 /// Fails if a type is not defined, is only another name for itself, or nests too many sets.
-pub(super) fn unify(
-    services: &mut [ServiceDescription],
-    style: Style,
-) -> Result<(ServiceDescription, BTreeSet<String>), String> {
+pub(super) fn unify(services: &mut [ServiceDescription]) -> Result<(ServiceDescription, BTreeSet<String>), String> {
     for service in &*services {
         check(service).map_err(|problem| format!("the description of `{}` is invalid: {problem}", service.name))?;
     }
-    if style == Style::Native && services.len() > 1 {
+    if services.len() > 1 {
         let (_, clashing) = merge(&mut services.to_vec());
         for service in &mut *services {
             let own = clashing.iter().filter(|name| service.types.contains_key(*name)).cloned().collect();
@@ -122,28 +117,27 @@ mod tests {
     fn equal_types_are_shared_and_different_ones_renamed() {
         let [text, binary] = [json!({"primitive": "string"}), json!("binary")];
         let mut services = [service("A", text.clone()), service("B", binary), service("C", text)];
-        let (native, clashing) = unify(&mut services.clone(), Style::Native).expect("valid descriptions");
-        assert!(native.types.keys().eq(&["A::Inner", "A::Outer", "B::Inner", "B::Outer", "C::Inner", "C::Outer"]));
+        let (all, clashing) = unify(&mut services).expect("valid descriptions");
+        assert!(all.types.keys().eq(&["A::Inner", "A::Outer", "B::Inner", "B::Outer", "C::Inner", "C::Outer"]));
         assert!(clashing.is_empty());
-        let (plain, clashing) = unify(&mut services, Style::Plain).expect("valid descriptions");
-        assert!(plain.types.keys().eq(&["B::Inner", "B::Outer", "Inner", "Outer"]));
-        assert!(clashing.iter().eq(&["Inner", "Outer"]));
         assert_eq!(services[1].methods[0].response, Type::Named("B::Outer".into()));
+
+        let (all, _) = unify(&mut [service("A", json!("binary")), service("B", json!("binary"))]).expect("valid ones");
+        assert!(all.types.keys().eq(&["Inner", "Outer"]));
     }
 
     #[test]
     fn deeply_nested_sets_are_refused() {
         let nested = |levels| (0..levels).fold(json!("binary"), |item, _| json!({"set": {"optional": item}}));
-        assert!(unify(&mut [service("A", nested(NESTED_SETS_MAX))], Style::Plain).is_ok());
-        let error = unify(&mut [service("A", nested(40))], Style::Plain).expect_err("a module of terabytes");
+        assert!(unify(&mut [service("A", nested(NESTED_SETS_MAX))]).is_ok());
+        let error = unify(&mut [service("A", nested(40))]).expect_err("a module of terabytes");
         assert!(error.contains("sets within each other"), "{error}");
     }
 
     #[test]
     fn undefined_and_endless_types_are_refused() {
         for (inner, problem) in [("Lost", "`Lost` is not defined"), ("Outer", "`Inner` has no values")] {
-            let error =
-                unify(&mut [service("A", json!({"named": inner}))], Style::Plain).expect_err("an invalid description");
+            let error = unify(&mut [service("A", json!({"named": inner}))]).expect_err("an invalid description");
             assert!(error.ends_with(problem), "{error}");
         }
     }

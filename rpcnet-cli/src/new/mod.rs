@@ -104,7 +104,7 @@ impl New {
 
         let services: Vec<ServiceDescription> = serde_json::from_str(&templates::fill(templates::LOCK, &name))?;
         let outputs: Vec<_> = clients.iter().map(Client::output).collect();
-        outputs::plan(folder, &outputs, &services)?.values().flatten().try_for_each(Change::apply)?;
+        outputs::plan(folder, &outputs, &services)?.changes.values().flatten().try_for_each(Change::apply)?;
         files.extend(clients.iter().flat_map(|client| [client.module, client.runtime]));
         Ok(Created { commands: self.commands(), folder: self.name, files })
     }

@@ -72,7 +72,7 @@ impl Client {
             language: self.language,
             file: self.module.into(),
             runtime: Some(self.runtime.into()),
-            native: true,
+            _native: None,
             services: Vec::new(),
             package: None,
         }
@@ -82,7 +82,7 @@ impl Client {
     pub(super) fn manifest_line(&self) -> String {
         let Self { language, module, runtime, .. } = self;
         let language = format!("{language:?}").to_lowercase();
-        format!("    {{ language = {language:?}, file = {module:?}, native = true, runtime = {runtime:?} }},\n")
+        format!("    {{ language = {language:?}, file = {module:?}, runtime = {runtime:?} }},\n")
     }
 }
 

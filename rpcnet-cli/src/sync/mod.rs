@@ -1,6 +1,7 @@
 //! `rpcnet sync`, which updates the lock file, the generated clients and their runtimes.
 
 pub(crate) mod change;
+mod declarations;
 mod lock;
 mod modules;
 pub(crate) mod outputs;
@@ -9,6 +10,7 @@ mod runtime;
 mod skipped;
 
 use std::{
+    collections::BTreeMap,
     env,
     error::Error,
     fmt,
@@ -17,7 +19,8 @@ use std::{
 
 use serde::Serialize;
 
-use self::{change::Change, project::Project, skipped::Skipped};
+use self::{change::Change, outputs::Plan, project::Project, skipped::Skipped};
+use crate::output::printable;
 
 /// Update the lock file, the generated clients and their copies of rpcnet after a change of a service
 ///
@@ -49,6 +52,9 @@ enum Mode {
 pub(crate) struct Report {
     #[serde(flatten)]
     files: Files,
+    /// The types that each module declares differently, or no longer.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    changed_types: BTreeMap<PathBuf, Vec<String>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     skipped: Vec<Skipped>,
 }
@@ -69,12 +75,13 @@ impl Synchronize {
         };
         let here = env::current_dir()?;
         let mut paths = Vec::new();
+        let mut changed_types = BTreeMap::new();
         let mut skipped = Vec::new();
         for project in project::find(&here)? {
             if self.runtimes {
                 paths.extend(write_runtimes(&project)?);
             } else {
-                paths.extend(synchronize(&project, mode, &mut skipped)?);
+                paths.extend(synchronize(&project, mode, &mut changed_types, &mut skipped)?);
             }
         }
         let relative = |path: &Path| path.strip_prefix(&here).unwrap_or(path).to_owned();
@@ -83,13 +90,19 @@ impl Synchronize {
         }
         let paths = paths.iter().map(|path| relative(path)).collect();
         let files = if mode == Mode::Check { Files::Outdated(paths) } else { Files::Updated(paths) };
-        Ok(Report { files, skipped })
+        let changed_types = changed_types.into_iter().map(|(path, names)| (relative(&path), names)).collect();
+        Ok(Report { files, changed_types, skipped })
     }
 }
 
-/// Updates or checks one package. Returns the files and runtimes that were outdated, and adds the services that it
-/// skips.
-fn synchronize(project: &Project, mode: Mode, skipped: &mut Vec<Skipped>) -> Result<Vec<PathBuf>, Box<dyn Error>> {
+/// Updates or checks one package. Returns the files and runtimes that were outdated, and adds the types that change
+/// and the services that it skips.
+fn synchronize(
+    project: &Project,
+    mode: Mode,
+    changed_types: &mut BTreeMap<PathBuf, Vec<String>>,
+    skipped: &mut Vec<Skipped>,
+) -> Result<Vec<PathBuf>, Box<dyn Error>> {
     let mut paths = Vec::new();
     let earlier_lock = change::read(&project.schema_lock)?;
     let services = lock::update(project, mode)?;
@@ -97,11 +110,12 @@ fn synchronize(project: &Project, mode: Mode, skipped: &mut Vec<Skipped>) -> Res
     if change::read(&project.schema_lock)? != earlier_lock {
         paths.push(project.schema_lock.clone());
     }
-    let plan = outputs::plan(&project.folder, &project.outputs, &services)?;
+    let Plan { changes, changed_types: own } = outputs::plan(&project.folder, &project.outputs, &services)?;
     if mode != Mode::Check {
-        plan.values().flatten().try_for_each(Change::apply)?;
+        changes.values().flatten().try_for_each(Change::apply)?;
     }
-    paths.extend(plan.into_keys());
+    changed_types.extend(own);
+    paths.extend(changes.into_keys());
     Ok(paths)
 }
 
@@ -132,6 +146,12 @@ impl fmt::Display for Report {
             _ => "the files of the other services are up to date",
         };
         f.write_str(if paths.is_empty() { current } else { heading })?;
-        paths.iter().try_for_each(|path| write!(f, "\n  {}", path.display()))
+        for path in paths {
+            write!(f, "\n  {}", path.display())?;
+            if let Some(names) = self.changed_types.get(path) {
+                write!(f, "\n    changed types: {}", printable(&names.join(", ")))?;
+            }
+        }
+        Ok(())
     }
 }

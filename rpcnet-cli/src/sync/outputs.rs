@@ -11,7 +11,7 @@ use serde::Deserialize;
 
 use super::{
     change::{self, Change},
-    runtime,
+    declarations, runtime,
 };
 use crate::generate::{self, Kind};
 
@@ -23,8 +23,9 @@ pub(crate) struct Output {
     pub(crate) file: PathBuf,
     /// The folder for a copy of the runtime.
     pub(crate) runtime: Option<PathBuf>,
-    #[serde(default)]
-    pub(crate) native: bool,
+    /// Has no effect. Projects that releases up to 0.2.5 have created contain it.
+    #[serde(rename = "native")]
+    pub(crate) _native: Option<bool>,
     #[serde(default)]
     pub(crate) services: Vec<String>,
     pub(crate) package: Option<String>,
@@ -38,17 +39,25 @@ pub(crate) enum Language {
     Proto,
 }
 
-/// Returns the changes for each outdated file and runtime of the project in `root`.
-pub(crate) fn plan(
-    root: &Path,
-    outputs: &[Output],
-    services: &[ServiceDescription],
-) -> Result<BTreeMap<PathBuf, Vec<Change>>, Box<dyn Error>> {
+/// The work that updates the outputs of a project.
+pub(crate) struct Plan {
+    /// The changes for each outdated file and runtime.
+    pub(crate) changes: BTreeMap<PathBuf, Vec<Change>>,
+    /// The types that each module declares differently afterwards, or no longer.
+    pub(super) changed_types: BTreeMap<PathBuf, Vec<String>>,
+}
+
+/// Returns the plan for the project in `root`.
+pub(crate) fn plan(root: &Path, outputs: &[Output], services: &[ServiceDescription]) -> Result<Plan, Box<dyn Error>> {
     let mut plan = BTreeMap::new();
+    let mut changed_types = BTreeMap::new();
     for output in outputs {
         let path = root.join(&output.file);
         let selected = generate::select(services.to_vec(), &output.services)?;
         let text = output.kind()?.updated_text(selected, &path)?;
+        if let Some((new, old)) = text.as_ref().zip(change::read(&path)?) {
+            changed_types.insert(path.clone(), declarations::changed(output.language, &old, new));
+        }
         let changes = Vec::from_iter(text.map(|text| Change::Write(path.clone(), text)));
         if plan.insert(path, changes).is_some() {
             return Err(output.invalid("it is listed twice; choose another `file`").into());
@@ -56,7 +65,8 @@ pub(crate) fn plan(
     }
     plan.retain(|_, changes| !changes.is_empty());
     plan.extend(plan_runtimes(root, outputs)?);
-    Ok(plan)
+    changed_types.retain(|_, names| !names.is_empty());
+    Ok(Plan { changes: plan, changed_types })
 }
 
 /// Returns the changes for each outdated runtime of the project in `root`.
@@ -83,8 +93,8 @@ impl Output {
         match (self.language, self.package.as_deref()) {
             (Language::Proto, package) => Ok(Kind::Proto { package }),
             (_, Some(_)) => Err(self.invalid("only `proto` has a `package`; remove the key")),
-            (Language::Python, None) => Ok(Kind::Python { native: self.native }),
-            (Language::Typescript, None) => Ok(Kind::Typescript { native: self.native }),
+            (Language::Python, None) => Ok(Kind::Python),
+            (Language::Typescript, None) => Ok(Kind::Typescript),
         }
     }
 

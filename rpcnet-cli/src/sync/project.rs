@@ -126,4 +126,4 @@ const NO_TABLE: &str = r#"no package lists its clients: add this table to the Ca
 Without `outputs`, only the lock file is updated.
 
 [package.metadata.rpcnet]
-outputs = [{ language = "python", file = "python/api.py", native = true, runtime = "python/rpcnet" }]"#;
+outputs = [{ language = "python", file = "python/api.py", runtime = "python/rpcnet" }]"#;

@@ -139,6 +139,26 @@ fn updates_the_project_of(commit: &str) -> TestResult {
 }
 
 #[test]
+fn the_key_native_has_no_effect() -> TestResult {
+    let project = Project::new()?;
+    project.replace("Cargo.toml", "api.py\",", "api.py\", native = true,")?;
+    project.replace("Cargo.toml", "api.ts\",", "api.ts\", native = false,")?;
+    assert_eq!(project.read("Cargo.toml")?.matches("native").count(), 2);
+    project.sync(&["--check"], 0, r#"{"outdated":[]}"#)
+}
+
+#[test]
+fn lists_the_types_whose_declarations_change() -> TestResult {
+    let project = Project::new()?;
+    project.replace("schema.lock", "Greets one person.", "Says hello.")?;
+    project.sync(&["--check"], 1, r#"api.ts"]}"#)?;
+    let field = |ty: &str| format!(r#""name": "message", "type": {ty}"#);
+    project.replace("schema.lock", &field(r#"{ "primitive": "string" }"#), &field(r#"{ "text": "DateTime" }"#))?;
+    project.sync(&["--check"], 1, r#"api.py":["GreetResponse"],"#)?;
+    project.sync(&[], 0, r#"api.ts":["GreetResponse","GreetingHandler"]}"#)
+}
+
+#[test]
 fn removing_a_service_needs_consent() -> TestResult {
     let project = Project::new()?;
     let lock = project.read("schema.lock")?;
@@ -197,7 +217,7 @@ fn mistakes_in_the_table_name_their_cause() -> TestResult {
     let manifest = project.read("Cargo.toml")?;
     for (right, wrong, error) in [
         ("metadata.rpcnet", "metadata.other", "no package lists its clients"),
-        ("native", "nativ", "unknown field `nativ`"),
+        ("runtime =", "runtim =", "unknown field `runtim`"),
         ("python/rpcnet", "python", "must be a folder named `rpcnet`"),
         ("web/api.ts", "python/api.py", "listed twice"),
         ("outputs =", "lock = 'other.lock'\noutputs =", "other.lock` does not exist"),

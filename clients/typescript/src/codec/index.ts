@@ -1,10 +1,12 @@
 // The codecs from which generated code builds those of its types. This file has the structs and enums.
 
+import { isList } from "../guards.js";
 import { type Entries, pack, type Wire } from "./msgpack.js";
 import { encodeAt, locate } from "./paths.js";
 import { attempt, type Codec, entriesOf, expected, reading, unit, within } from "./values.js";
 
 export * from "./native.js";
+export * from "./times.js";
 export * from "./values.js";
 
 /** A variant or a field. `name` is the name in TypeScript, and the one that Rust reads. */
@@ -92,8 +94,22 @@ function inOnePass<T>(fields: Field[]): Pick<Codec<T>, "write" | "read"> {
   };
 }
 
+/** Returns the field or variant whose position a key is. */
+const memberAt = (members: Member[], key: unknown) =>
+  typeof key === "number" || typeof key === "bigint" ? members[Number(key)] : undefined;
+
+/** Returns the entries in which Rust finds the fields. It also takes them by position, from a list or from keys. */
+function byPosition(fields: Field[], wire: Wire): Entries {
+  // Only Rust knows whether an `Option` has a default, without which a list must contain it.
+  const hasDefault = ({ codec, optional }: Field) => optional && !attempt(reading, () => [codec.decode(null)]);
+  const isSequence = isList(wire) && wire.length <= fields.length && fields.slice(wire.length).every(hasDefault);
+  const entries: Iterable<[Wire, Wire]> = isSequence ? (wire as Wire[]).entries() : entriesOf(wire);
+  return new Map(Array.from(entries, ([key, item]) => [memberAt(fields, key)?.name ?? key, item]));
+}
+
 /** Returns the codec of a struct. Flattened fields must be the last ones, and a map the last of these. */
 export const struct = <T>(fields: Field[], unknown?: "denied" | "arguments"): Codec<T> => ({
+  isStruct: true,
   encode(value) {
     const entries: Entries = new Map();
     checkObject(value);
@@ -111,7 +127,8 @@ export const struct = <T>(fields: Field[], unknown?: "denied" | "arguments"): Co
     return entries;
   },
   decode(wire, outer) {
-    const entries = entriesOf(wire);
+    const hasPositions = reading === "rust" && !fields.some((field) => field.flattened);
+    const entries = hasPositions ? byPosition(fields, wire) : entriesOf(wire);
     const taken = outer ?? new Set<Wire>();
     const properties: [string, unknown][] = [];
     for (const { name, codec, writtenAs = name, aliases, optional, omitted, flattened } of fields) {
@@ -143,7 +160,8 @@ function finders(variants: Member[], acceptsOther = false): ((name: unknown) => 
   const names = new Map([...tags, ...variants.map((variant) => [variant.writtenAs ?? variant.name, variant] as const)]);
   const fail = () => expected(`one of the variants ${[...tags.keys()].join(", ")}`);
   const other = (name: unknown) => (acceptsOther && typeof name === "string" ? { name: UNKNOWN } : fail());
-  return [(tag) => tags.get(tag) ?? fail(), (name) => names.get(name) ?? other(name)];
+  const atPosition = (name: unknown) => (reading === "rust" ? memberAt(variants, name) : undefined);
+  return [(tag) => tags.get(tag) ?? fail(), (name) => names.get(name) ?? atPosition(name) ?? other(name)];
 }
 
 const tagged = <T>(
@@ -196,6 +214,13 @@ export function withTag<T>([tag, content]: string[], variants: Member[], accepts
         : entries.set(content, encodeAt(content, codec, get(value, content)));
     },
     decode(wire, taken) {
+      // Rust also reads a list that starts with the tag.
+      if (reading === "rust" && isList(wire)) {
+        const [name, ...data] = wire as Wire[];
+        const variant = byName(name);
+        const length = content === undefined ? (variant.codec ? data.length : 0) : 1;
+        return data.length === length ? tagged(variant, content === undefined ? data : data[0]) : expected("a map");
+      }
       const entries = entriesOf(wire);
       const variant = byName(entries.get(tag));
       taken?.add(tag).add(content ?? tag);
@@ -215,6 +240,8 @@ export function untagged<T>(variants: Member[]): Codec<T> {
   function fitting(candidates: Member[], wire: Wire, how: typeof reading, outer?: Set<Wire>) {
     const found = [];
     for (const variant of candidates) {
+      // Unlike a struct, a variant with named fields does not accept a list.
+      if (variant.codec?.isStruct && isList(wire)) continue;
       const keys = outer && new Set<Wire>();
       const read = () => tagged<T>(variant, variant.codec ? wire : unit.decode(wire), "tag", "value", keys);
       const value = attempt(how, read);

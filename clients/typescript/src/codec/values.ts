@@ -1,6 +1,6 @@
 // The codecs of Rust's primitive types and collections. They check every value, and never change one.
 
-import { hasType, isBytes, isText } from "../guards.js";
+import { hasType, isBytes, isList, isText } from "../guards.js";
 import { forms } from "./forms.js";
 import { Float, Float32, SOME_NULL, strictUtf8 } from "./msgpack.js";
 import type { Entries, Packer, Unpacker, Wire } from "./msgpack.js";
@@ -38,6 +38,8 @@ export interface Codec<T> {
   write?(packer: Packer, value: T, depth: number): boolean | undefined;
   /** Does the work of `decode` without a wire value. With `undefined`, it leaves the value to `decode`. @internal */
   read?(unpacker: Unpacker, depth: number): T | undefined;
+  /** Is set for named fields, but not for a reference to a struct. @internal */
+  isStruct?: boolean;
 }
 
 /** Throws the error for a value that does not fit its type. It leaves out the value, which may be secret. */
@@ -110,9 +112,25 @@ export const [i64, i128] = [63n, 127n].map((bits) => big(-1n << bits, 1n << bits
 export const oneOf = <const T extends number>(values: T[]): Codec<T> =>
   checked<T>(`one of ${values.join(", ")}`, (value) => values.includes(value), i32.decode);
 
+/** Returns the text in the map as which Rust sends a number that a float would change, such as 19.90. */
+function numberText(wire: Wire): string | undefined {
+  const text = wire instanceof Map && wire.size === 1 && wire.get("$serde_json::private::Number");
+  return typeof text === "string" && Number.isFinite(parseFloat(text)) ? text : undefined;
+}
+
+/** Returns the digits of a number without its exponent, and without leading and trailing zeros. */
+const significantDigits = (text: string) => /[1-9](\d*[1-9])?/.exec(text.replace(/e.*|\D/gi, ""))?.[0];
+
+/** Returns whether a number has the value of the text, and is not sent on as a float in place of an integer. */
+const fitsNumber = (text: string) =>
+  significantDigits(text) === significantDigits(String(Number(text))) &&
+  (/[.e]/i.test(text) || Number.isSafeInteger(Number(text)));
+
 export const f64: Codec<number> = {
   encode: (value) => (typeof value === "number" ? new Float(value) : expected("a number")),
   decode(wire) {
+    const text = numberText(wire);
+    if (text) return Number(text);
     const fits = wire instanceof Float || isWhole(Number(i128.decode(wire))) || reading === "rust";
     return fits ? Number(wire) : expected("a float");
   },
@@ -127,7 +145,7 @@ export const f32: Codec<number> = {
   encode: (value) => (overflowsF32(value) ? expected("a number in the range of f32") : new Float32(f64.encode(value))),
   write: (packer, value) => typeof value === "number" && !overflowsF32(value) && packer.float(value, 4),
 };
-/** The codec of a decimal, which arrives as a string. */
+/** The codec of a decimal in the modules of rpcnet 0.2.5 and earlier. */
 export const stringOrNumber: Codec<string | number> = {
   encode: (value) => (typeof value === "string" ? string.encode(value) : opaque.encode(value)),
   decode: string.decode,
@@ -140,6 +158,11 @@ export const bytes: Codec<Bytes> = {
       : expected("a Uint8Array: for a Blob or File, use new Uint8Array(await file.arrayBuffer())");
   },
   decode: (wire) => new Uint8Array(isBytes(wire) ? wire : list(u8).decode(wire)), // Frees the record.
+};
+/** The codec of `Bytes` and other buffers. Unlike for a `Vec<u8>`, Rust also reads a string as one. */
+export const buffer: Codec<Bytes> = {
+  ...bytes,
+  decode: (wire) => bytes.decode(reading === "rust" && typeof wire === "string" ? [] : wire),
 };
 
 /** Returns the codec of the result of a method without one. It discards what a handler returns. */
@@ -175,9 +198,6 @@ export const nestedOption = <T>(content: Codec<T>): Codec<{ some: T } | null> =>
     },
     decode: (wire, taken) => ({ some: content.decode(wire === SOME_NULL ? null : wire, taken) }),
   });
-
-const isList = (value: unknown): value is ArrayLike<unknown> =>
-  Array.isArray(value) || (ArrayBuffer.isView(value) && "length" in value);
 
 /** Returns the results of `convert` for each index. An error gets the index at which it has occurred. */
 function collect<T>(count: number, convert: (index: number) => T): T[] {
@@ -271,6 +291,8 @@ function undescribed(readFloat: (float: Float) => unknown): Codec<unknown> {
       if (typeof wire === "bigint" && isWhole(Number(wire))) return Number(wire);
       if (isBytes(wire)) return bytes.decode(wire);
       if (!(wire instanceof Map)) return isList(wire) ? list(any).decode(wire) : wire;
+      const text = numberText(wire);
+      if (text && fitsNumber(text)) return readFloat(new Float(Number(text)));
       const entries = map(any, any).decode(wire);
       return [...entries.keys()].every((key) => typeof key === "string") ? Object.fromEntries(entries) : entries;
     },

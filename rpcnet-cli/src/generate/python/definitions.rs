@@ -8,7 +8,6 @@ use super::{
     spelling::{Member, Spelling},
     text,
 };
-use crate::generate::input::Style;
 
 /// The parts of the module, in the order in which Python must evaluate them.
 #[derive(Default)]
@@ -30,9 +29,7 @@ impl<'a> Module<'a> {
                 TypeDefinition::Struct(Fields::Named(fields)) => {
                     self.record(&class, documentation, fields, None, &mut out)?
                 }
-                _ if self.input.style == Style::Native && !values.is_empty() => {
-                    literal(&class, documentation, values, &mut out)
-                }
+                _ if !values.is_empty() => literal(&class, documentation, values, &mut out),
                 TypeDefinition::Struct(fields) => self.alias(&class, documentation, fields, &mut out)?,
                 TypeDefinition::Enum { tagging, variants } if !definition.is_opaque() => {
                     self.enumeration(name, documentation, tagging, variants, &mut out)?
@@ -159,7 +156,7 @@ impl<'a> Module<'a> {
             Fields::Newtype(ty) if is_beside_tag && self.input.types.is_unit(ty) => None,
             fields => {
                 let ty = unnamed(fields);
-                let member = Member { spelling: self.spell(&ty)?, native: self.native_annotation(&ty)? };
+                let member = Member { spelling: self.spell(&ty)?, arrays: self.array_annotation(&ty) };
                 body.add("value", &member, false, "");
                 Some(format!("codec.wrapped({class}, {})", member.spelling.codec))
             }
@@ -181,7 +178,7 @@ struct Body {
     methods: &'static str,
     /// The parameters of the constructor, with all the types that can be sent.
     parameters: Vec<String>,
-    accepts_natives: bool,
+    accepts_arrays: bool,
 }
 
 impl Body {
@@ -191,17 +188,17 @@ impl Body {
             fields: String::new(),
             methods: "",
             parameters: Vec::from_iter(is_keyword_only.then(|| "*".to_owned())),
-            accepts_natives: false,
+            accepts_arrays: false,
         }
     }
 
     fn add(&mut self, attribute: &str, member: &Member, has_default: bool, documentation: &str) {
         let default = if has_default { " = None" } else { "" };
-        let comment = member.native.as_ref().map(|native| format!("  # Can be sent as {native}.")).unwrap_or_default();
+        let comment = member.arrays.as_ref().map(|arrays| format!("  # Can be sent as {arrays}.")).unwrap_or_default();
         self.fields += &format!("{attribute}: {}{default}{comment}\n", member.spelling.annotation);
         self.fields += &text::docstring(documentation);
         self.parameters.push(format!("{attribute}: {}{default}", member.accepted()));
-        self.accepts_natives |= member.native.is_some();
+        self.accepts_arrays |= member.arrays.is_some();
     }
 
     fn add_tag(&mut self, attribute: &str, variant: &str) {
@@ -211,7 +208,7 @@ impl Body {
     }
 
     fn finish(mut self, class: &str, documentation: &str) -> String {
-        if self.accepts_natives {
+        if self.accepts_arrays {
             let constructor = format!("def __init__(self, {}) -> None: ...", self.parameters.join(", "));
             self.fields += &format!("\nif _typing.TYPE_CHECKING:\n{}", text::indented(&constructor));
         }

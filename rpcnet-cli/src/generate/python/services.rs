@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rpcnet_schema::{MethodDescription, Primitive, ServiceDescription, Type, TypeDefinition};
 
 use super::{Module, definitions::pascal_case, has_default, other_than, text};
-use crate::generate::{input::Style, method_id, peer_schema::PeerSchema};
+use crate::generate::{method_id, peer_schema::PeerSchema};
 
 /// The bodies of a service's classes.
 #[derive(Default)]
@@ -70,14 +70,9 @@ impl<'a> Module<'a> {
             return Ok("rpcnet.ApplicationError".to_owned());
         }
         let input = self.input;
-        // In a plain module, an enum that is encoded as an integer shares the exception of integers.
-        let is_integer = input.types.details(&method.error).is_some_and(|details| !details.values.is_empty());
-        let error = match input.style {
-            Style::Plain if is_integer => input.types.resolve(&method.error),
-            _ => &method.error,
-        };
+        let error = &method.error;
         let exception = exceptions.entry(self.spell(error)?.annotation).or_insert_with_key(|annotation| {
-            let name = self.scope.add(&format!("{}Exception", exception_name(method, error, input.style)), input);
+            let name = self.scope.add(&format!("{}Exception", exception_name(error)), input);
             let head = format!("class {name}(rpcnet.ApplicationError[\"{annotation}\"])");
             *code += &text::class(&head, "The error of a handler, whose value is `error`.", "");
             name
@@ -96,7 +91,7 @@ impl<'a> Module<'a> {
         let constant = self.scope.add_private(&format!("_{}_{name}", service.name));
         self.members.reserve(&constant);
         let values = self.attributes(&method.arguments);
-        // The parameters of a handler and of a client. A client also takes native values.
+        // The parameters of a handler and of a client. A client also takes arrays.
         let mut received = String::new();
         let mut parameters = Vec::new();
         let mut fields = Vec::new();
@@ -108,7 +103,7 @@ impl<'a> Module<'a> {
         }
         let response = self.spell(&method.response)?;
         let requests = method.requests.as_ref().map(|ty| self.spell(ty)).transpose()?;
-        let native_requests = method.requests.as_ref().map(|ty| self.native_annotation(ty)).transpose()?.flatten();
+        let array_requests = method.requests.as_ref().and_then(|ty| self.array_annotation(ty));
         let requests_name = other_than(&values, "requests");
         let mut settings = vec![
             text::literal(&format!("{}.{}", service.name, method.name)),
@@ -129,16 +124,16 @@ impl<'a> Module<'a> {
         }
         settings.extend(classes.schema.iter().map(|schema| format!("schema={schema}")));
         let item = response.annotation;
-        let sent = self.handler_result(method, &item)?;
+        let sent = self.array_annotation(&method.response).map_or_else(|| item.clone(), |it| format!("{it} | {item}"));
         classes.methods += &format!("{constant}: rpcnet.Method[{item}] = {}\n", text::call("rpcnet.Method", settings));
 
         // Only the last parameters can have defaults.
         let optional = method.arguments.iter().rev().take_while(|it| has_default(it) && requests.is_none()).count();
         let (required, optional) = parameters.split_at(parameters.len() - optional);
         let with_defaults = required.concat() + &optional.iter().map(|it| format!("{it} = None")).collect::<String>();
-        let stream = |kinds: &[&str], native: Option<&String>| {
+        let stream = |kinds: &[&str], arrays: Option<&String>| {
             let Some(requests) = &requests else { return String::new() };
-            let annotation = native.into_iter().chain([&requests.annotation]).cloned().collect::<Vec<_>>().join(" | ");
+            let annotation = arrays.into_iter().chain([&requests.annotation]).cloned().collect::<Vec<_>>().join(" | ");
             let kinds: Vec<_> = kinds.iter().map(|kind| format!("{kind}[{annotation}]")).collect();
             format!(", {requests_name}: {}", kinds.join(" | "))
         };
@@ -148,8 +143,8 @@ impl<'a> Module<'a> {
             let body = text::indented(&(text::docstring(&method.documentation) + body));
             format!("\n{}def {name}(self{parameters}) -> {result}:\n{body}", if is_async { "async " } else { "" })
         };
-        let client = with_defaults.clone() + &stream(&["AsyncIterable", "Iterable"], native_requests.as_ref());
-        let blocking = with_defaults + &stream(&["Iterable"], native_requests.as_ref());
+        let client = with_defaults.clone() + &stream(&["AsyncIterable", "Iterable"], array_requests.as_ref());
+        let blocking = with_defaults + &stream(&["Iterable"], array_requests.as_ref());
         let handler = received + &stream(&["rpcnet.RequestStream"], None);
         // A handler that inherits from the protocol must not report success for a method that it lacks.
         let missing =
@@ -174,15 +169,6 @@ impl<'a> Module<'a> {
         Ok(())
     }
 
-    /// Returns the annotation of the values that a handler may send, which clients get as `received`.
-    fn handler_result(&self, method: &MethodDescription, received: &str) -> Result<String, String> {
-        Ok(match (self.input.style, self.native_annotation(&method.response)?) {
-            (Style::Native, Some(native)) => format!("{native} | {received}"),
-            // Programs that call a handler through the protocol of a plain module rely on the narrow type.
-            _ => received.to_owned(),
-        })
-    }
-
     /// Returns the settings with which the runtime resumes a stream.
     fn resumption(&self, method: &MethodDescription) -> Result<Vec<String>, String> {
         let Some(resume) = &method.resume else { return Ok(Vec::new()) };
@@ -201,13 +187,12 @@ impl<'a> Module<'a> {
 }
 
 /// Returns the start of the name of a method's exception, which all methods with the same error type share.
-fn exception_name(method: &MethodDescription, error: &Type, style: Style) -> String {
+fn exception_name(error: &Type) -> String {
     match error {
         Type::Named(name) => pascal_case(name),
         Type::Primitive(Primitive::Str) => "String".into(),
-        Type::Primitive(Primitive::Unit) if style == Style::Native => "Unit".into(),
-        ty if style == Style::Native => pascal_case(&ty.to_string()),
-        _ => pascal_case(&method.name),
+        Type::Primitive(Primitive::Unit) => "Unit".into(),
+        ty => pascal_case(&ty.to_string()),
     }
 }
 

@@ -3,7 +3,6 @@
 use rpcnet_schema::{Field, Native, Primitive, Type};
 
 use super::{Module, arrays, has_default, shapes, text};
-use crate::generate::input::Style;
 
 /// A type in Python: its annotation, and the expression for its codec.
 pub(super) struct Spelling {
@@ -21,15 +20,15 @@ impl Spelling {
 pub(super) struct Member {
     /// The annotation of received values, and a `codec.Field`.
     pub(super) spelling: Spelling,
-    /// The annotation of the native values that can be sent as well, if it is another one.
-    pub(super) native: Option<String>,
+    /// The annotation of the arrays that can be sent as well.
+    pub(super) arrays: Option<String>,
 }
 
 impl Member {
     /// Returns the annotation of all values that can be sent.
     pub(super) fn accepted(&self) -> String {
         let own = &self.spelling.annotation;
-        self.native.as_ref().map_or_else(|| own.clone(), |native| format!("{native} | {own}"))
+        self.arrays.as_ref().map_or_else(|| own.clone(), |arrays| format!("{arrays} | {own}"))
     }
 }
 
@@ -39,52 +38,23 @@ impl<'a> Module<'a> {
     }
 
     pub(super) fn spell(&self, ty: &Type) -> Result<Spelling, String> {
-        self.spell_as(ty, self.input.style)
-    }
-
-    /// Returns the annotation of the native values that can be sent as `ty`, if received values have another type.
-    pub(super) fn native_annotation(&self, ty: &Type) -> Result<Option<String>, String> {
-        let native = self.spell_as(ty, Style::Native)?.annotation;
-        Ok(self.or_arrays((native != self.spell(ty)?.annotation).then_some(native), ty))
-    }
-
-    /// Adds the arrays that can be sent as `ty` to the annotation of its native values.
-    fn or_arrays(&self, native: Option<String>, ty: &Type) -> Option<String> {
-        native.into_iter().chain(self.array_annotation(ty)).reduce(|native, arrays| format!("{native} | {arrays}"))
-    }
-
-    fn spell_as(&self, ty: &Type, style: Style) -> Result<Spelling, String> {
         let types = &self.input.types;
-        // In a plain module, the alias of a newtype stands for plain values.
-        let is_inlined = style != self.input.style && types.native(types.resolve(ty)).is_some();
-        let ty = if is_inlined { types.resolve(ty) } else { ty };
-        let plain = self.spell_structure(ty, style)?;
-        // The standard library has no class that keeps a URL unchanged, so it arrives as text in both styles.
+        let plain = self.spell_structure(ty)?;
+        // The standard library has no class that keeps a URL unchanged, so it arrives as text.
         if types.native(ty) == Some(Native::Url) {
             return Ok(Spelling::new(plain.annotation, "codec.native(codec.URL, codec.STR)"));
         }
         let Some((annotation, kind)) = types.native(ty).and_then(native_names) else { return Ok(plain) };
-        let codec = format!("codec.native(codec.{kind}, {}{})", plain.codec, self.is_received());
-        Ok(match style {
-            Style::Plain => Spelling::new(plain.annotation, codec),
-            Style::Native if ty.is_text_or_number() && self.input.style == Style::Plain => {
-                Spelling::new(format!("{annotation} | {}", self.builtin("float")), codec)
-            }
-            Style::Native => Spelling::new(annotation, codec),
-        })
+        Ok(Spelling::new(annotation, format!("codec.native(codec.{kind}, {}, is_received=True)", plain.codec)))
     }
 
-    fn is_received(&self) -> &'static str {
-        if self.input.style == Style::Native { ", is_received=True" } else { "" }
-    }
-
-    fn spell_structure(&self, ty: &Type, style: Style) -> Result<Spelling, String> {
+    fn spell_structure(&self, ty: &Type) -> Result<Spelling, String> {
         let plain = |builtin, codec: &str| Spelling::new(self.builtin(builtin), format!("codec.{codec}"));
         Ok(match ty {
             // An opaque value has `None` and `Some(None)` already.
             Type::Optional(inner) if self.input.types.is_opaque(inner) => plain("object", "OPAQUE"),
             Type::Optional(inner) => {
-                let Spelling { annotation, codec } = self.present(inner, style)?;
+                let Spelling { annotation, codec } = self.present(inner)?;
                 Spelling::new(format!("{annotation} | None"), format!("codec.option({codec})"))
             }
             Type::Opaque { .. } => plain("object", "OPAQUE"),
@@ -95,9 +65,10 @@ impl<'a> Module<'a> {
             Type::Primitive(Primitive::Str) | Type::Text(_) => plain("str", "STR"),
             Type::Primitive(number @ (Primitive::F32 | Primitive::F64)) => plain("float", &format!("{number:?}")),
             Type::Primitive(integer) => plain("int", &format!("{integer:?}")),
+            Type::Binary => plain("bytes", "BUFFER"),
             _ if shapes::is_binary(ty) => plain("bytes", "BINARY"),
             Type::List(item) | Type::Array(item, _) => {
-                let Spelling { annotation, codec } = self.spell_as(item, style)?;
+                let Spelling { annotation, codec } = self.spell(item)?;
                 let length = if let Type::Array(_, length) = ty { format!(", {length}") } else { String::new() };
                 let list = self.builtin("list");
                 Spelling::new(format!("{list}[{annotation}]"), format!("codec.list_of({codec}{length})"))
@@ -105,14 +76,14 @@ impl<'a> Module<'a> {
             Type::TensorOf(element) => {
                 Spelling::new(arrays::tensor_annotation(*element)?, format!("codec.tensor(\"{element}\")"))
             }
-            Type::Set(item) => self.spell_set(item, style)?,
+            Type::Set(item) => self.spell_set(item)?,
             Type::Tuple(parts) => {
-                let Spelling { annotation, codec } = self.spell_all(parts, style)?;
+                let Spelling { annotation, codec } = self.spell_all(parts)?;
                 let annotation = if parts.is_empty() { "()".into() } else { annotation };
                 Spelling::new(format!("{}[{annotation}]", self.builtin("tuple")), format!("codec.tuple_of({codec})"))
             }
             Type::Map(key, value) => {
-                let Spelling { annotation, codec } = self.spell_all([&**key, value], style)?;
+                let Spelling { annotation, codec } = self.spell_all([&**key, value])?;
                 let [dict, list, tuple] = ["dict", "list", "tuple"].map(|name| self.builtin(name));
                 match self.shapes.is_hashable(key) {
                     true => Spelling::new(format!("{dict}[{annotation}]"), format!("codec.map_of({codec})")),
@@ -134,29 +105,26 @@ impl<'a> Module<'a> {
         })
     }
 
-    fn spell_set(&self, item: &Type, style: Style) -> Result<Spelling, String> {
-        let list = self.spell_as(&Type::List(Box::new(item.clone())), style)?;
+    fn spell_set(&self, item: &Type) -> Result<Spelling, String> {
+        let list = self.spell(&Type::List(Box::new(item.clone())))?;
         if !self.shapes.is_hashable(item) {
             return Ok(list);
         }
-        let item = self.spell_as(item, style)?;
-        let codec = format!("codec.set_of({}, {}{})", item.codec, list.codec, self.is_received());
-        Ok(match style {
-            Style::Plain => Spelling::new(list.annotation, codec),
-            Style::Native => Spelling::new(format!("{}[{}]", self.builtin("set"), item.annotation), codec),
-        })
+        let item = self.spell(item)?;
+        let codec = format!("codec.set_of({}, {}, is_received=True)", item.codec, list.codec);
+        Ok(Spelling::new(format!("{}[{}]", self.builtin("set"), item.annotation), codec))
     }
 
     /// Returns the annotations and the codecs of several types, each separated by commas.
-    fn spell_all<'t>(&self, types: impl IntoIterator<Item = &'t Type>, style: Style) -> Result<Spelling, String> {
-        let parts = types.into_iter().map(|ty| self.spell_as(ty, style).map(|part| (part.annotation, part.codec)));
+    fn spell_all<'t>(&self, types: impl IntoIterator<Item = &'t Type>) -> Result<Spelling, String> {
+        let parts = types.into_iter().map(|ty| self.spell(ty).map(|part| (part.annotation, part.codec)));
         let (annotations, codecs): (Vec<_>, Vec<_>) = parts.collect::<Result<_, _>>()?;
         Ok(Spelling::new(annotations.join(", "), codecs.join(", ")))
     }
 
     /// Spells a type so that none of its values is `None`.
-    fn present(&self, ty: &Type, style: Style) -> Result<Spelling, String> {
-        let Spelling { annotation, codec } = self.spell_as(ty, style)?;
+    fn present(&self, ty: &Type) -> Result<Spelling, String> {
+        let Spelling { annotation, codec } = self.spell(ty)?;
         Ok(match self.shapes.is_nullable(ty) {
             true => Spelling::new(format!("rpcnet.Some[{annotation}]"), format!("codec.wrapped(rpcnet.Some, {codec})")),
             false => Spelling { annotation, codec },
@@ -164,21 +132,20 @@ impl<'a> Module<'a> {
     }
 
     /// Spells the value of a field, and returns whether `None` stands for a missing entry.
-    fn spell_value(&self, field: &Field, style: Style) -> Result<(Spelling, bool), String> {
-        let or_none = |ty| self.present(ty, style).map(|it| Spelling { annotation: it.annotation + " | None", ..it });
+    fn spell_value(&self, field: &Field) -> Result<(Spelling, bool), String> {
+        let or_none = |ty| self.present(ty).map(|it| Spelling { annotation: it.annotation + " | None", ..it });
         Ok(match &field.ty {
             Type::Optional(inner) if field.flattened => (or_none(inner)?, true),
-            ty @ Type::Optional(_) => (self.spell_as(ty, style)?, false),
+            ty @ Type::Optional(_) => (self.spell(ty)?, false),
             // Only Rust knows the default of a field, so `None` leaves it out.
             ty if (field.optional || field.omitted) && !field.flattened => (or_none(ty)?, true),
-            ty => (self.spell_as(ty, style)?, false),
+            ty => (self.spell(ty)?, false),
         })
     }
 
     pub(super) fn spell_field(&self, attribute: &str, field: &'a Field) -> Result<Member, String> {
-        let (Spelling { annotation, codec }, absent_as_none) = self.spell_value(field, self.input.style)?;
-        let native = Some(self.spell_value(field, Style::Native)?.0.annotation).filter(|native| *native != annotation);
-        let native = self.or_arrays(native, &field.ty);
+        let (Spelling { annotation, codec }, absent_as_none) = self.spell_value(field)?;
+        let arrays = self.array_annotation(&field.ty);
         let is_single_option = matches!(&field.ty, Type::Optional(inner) if !self.shapes.is_nullable(inner));
         let mut arguments = vec![text::literal(attribute), text::literal(&field.name), codec];
         arguments.extend(text::flags([
@@ -192,7 +159,7 @@ impl<'a> Module<'a> {
         arguments.extend(claims.map(|claims| format!("claims={}", text::list(claims))));
         arguments.extend(text::keyword("written_as", field.written_as.as_ref()));
         arguments.extend((!field.aliases.is_empty()).then(|| format!("aliases={}", text::list(&field.aliases))));
-        Ok(Member { spelling: Spelling::new(annotation, format!("codec.Field({})", arguments.join(", "))), native })
+        Ok(Member { spelling: Spelling::new(annotation, format!("codec.Field({})", arguments.join(", "))), arrays })
     }
 }
 

@@ -3,14 +3,14 @@
 use serde_json::{Value, json};
 
 use super::{generate, text};
-use crate::generate::input::{Input, Style};
+use crate::generate::input::Input;
 
 /// Generates a service whose method `get` has the extra `settings`, and returns the type `Item`.
 fn module(item: Value, settings: Value) -> Result<String, String> {
     let mut method = json!({"name": "get", "arguments": [], "response": {"named": "Item"}, "error": "binary"});
     settings.as_object().into_iter().flatten().for_each(|(name, value)| method[name] = value.clone());
     let service = json!({"name": "Shop", "methods": [method], "types": {"Item": item}});
-    generate(&Input::new(vec![serde_json::from_value(service).expect("a description")], Style::Plain)?)
+    generate(&Input::new(vec![serde_json::from_value(service).expect("a description")])?)
 }
 
 fn with_field(name: &str, ty: Value) -> Value {
@@ -82,14 +82,14 @@ fn member_for_a_symbol_keeps_its_name_when_the_enum_grows() {
 }
 
 #[test]
-fn exception_for_an_integer_enum_keeps_the_name_of_its_method() {
+fn exception_for_an_integer_enum_has_the_name_of_the_enum() {
     let method = json!({"name": "get", "arguments": [], "response": "binary", "error": {"named": "Code"}});
     let types = json!({"Code": {"struct": {"newtype": primitive("u8")}}});
     let details = json!({"Code": {"values": [1, 2]}});
     let service = json!({"name": "Shop", "methods": [method], "types": types, "type_details": details});
-    let input = Input::new(vec![serde_json::from_value(service).expect("a description")], Style::Plain);
+    let input = Input::new(vec![serde_json::from_value(service).expect("a description")]);
     let code = generate(&input.expect("valid")).expect("code");
-    assert!(code.contains("class GetException("), "{code}");
+    assert!(code.contains("class CodeException("), "{code}");
 }
 
 #[test]

@@ -6,10 +6,13 @@ use rpcnet_schema::{
     EnumRepresentation, Field, Fields, Native, OTHER_VARIANTS, Primitive, Type, TypeDefinition, Variant,
 };
 
-use super::syntax::{block, comment, indent, literal, property};
+use super::{
+    syntax::{block, comment, indent, literal, property},
+    times::{self, Usage},
+};
 use crate::generate::{
     arrays::{NumberLists, element_name},
-    input::{Input, Style},
+    input::Input,
     names::Scope,
 };
 
@@ -25,11 +28,33 @@ impl Typed {
     }
 }
 
-/// The structs and enums of a module.
+/// The names of the structs and enums of a module.
+pub(super) struct Names<'a> {
+    /// The identifiers of each type and of its codec.
+    identifiers: BTreeMap<&'a str, (String, String)>,
+    /// The types that have a parameter for the form of their times.
+    with_times: BTreeSet<&'a str>,
+}
+
+impl<'a> Names<'a> {
+    pub(super) fn new(input: &'a Input, scope: &mut Scope) -> Self {
+        let definitions = &input.types.types;
+        let names: Vec<_> = definitions.keys().map(|name| (name.as_str(), scope.add(name, input))).collect();
+        let with_codec = |(name, ty): (&'a str, String)| (name, (ty.clone(), scope.add(&format!("{ty}Codec"), input)));
+        let is_shown = |name: &str| definitions.get(name).is_some_and(|definition| !is_hidden(definition));
+        Self {
+            identifiers: names.into_iter().map(with_codec).collect(),
+            with_times: times::containing_types(&input.types, is_shown),
+        }
+    }
+}
+
+/// Translates the types of a module for one usage.
+#[derive(Clone, Copy)]
 pub(super) struct Types<'a> {
     pub(super) input: &'a Input,
-    /// The identifiers of each type and of its codec.
-    names: BTreeMap<&'a str, (String, String)>,
+    names: &'a Names<'a>,
+    usage: Usage,
 }
 
 const BYTE: Type = Type::Primitive(Primitive::U8);
@@ -38,27 +63,35 @@ const BYTE: Type = Type::Primitive(Primitive::U8);
 const UNKNOWN_TAG: &str = "(unknown)";
 
 impl<'a> Types<'a> {
-    pub(super) fn new(input: &'a Input, scope: &mut Scope) -> Self {
-        let names: Vec<_> = input.types.types.keys().map(|name| (name.as_str(), scope.add(name, input))).collect();
-        let with_codec = |(name, ty): (&'a str, String)| (name, (ty.clone(), scope.add(&format!("{ty}Codec"), input)));
-        Self { input, names: names.into_iter().map(with_codec).collect() }
+    /// Returns the translation for received values.
+    pub(super) fn new(input: &'a Input, names: &'a Names<'a>) -> Self {
+        Self { input, names, usage: Usage::Received }
+    }
+
+    /// Returns the translation for values that a program sends.
+    pub(super) fn sent(self) -> Self {
+        Self { usage: Usage::Sent, ..self }
     }
 
     /// Returns the declarations of all types and their codecs.
     pub(super) fn declarations(&self) -> Result<String, String> {
         let declare = |(name, (ty, codec)): (&&str, &(String, String))| {
-            let typed = self.definition(name).map_err(|problem| format!("cannot generate `{name}`: {problem}"))?;
+            let typed = Self { usage: Usage::Declared, ..*self }.definition(name);
+            let parameter = if self.names.with_times.contains(name) { times::PARAMETER } else { "" };
+            let typed = typed.map_err(|problem| format!("cannot generate `{name}`: {problem}"))?;
             let documentation = comment(self.input.types.type_documentation.get(*name).map_or("", |text| text));
             let declaration = match self.input.types.types.get(*name) {
                 Some(TypeDefinition::Struct(Fields::Named(fields))) if !fields.is_empty() => {
-                    format!("interface {ty} {}", typed.ty)
+                    format!("interface {ty}{parameter} {}", typed.ty)
                 }
-                _ => format!("type {ty} ={}{};", if typed.ty.starts_with('\n') { "" } else { " " }, typed.ty),
+                _ => {
+                    format!("type {ty}{parameter} ={}{};", if typed.ty.starts_with('\n') { "" } else { " " }, typed.ty)
+                }
             };
             let codec = format!("const {codec}: rpcnet.Codec<{ty}> = codec.lazy<{ty}>(() => {});", typed.codec);
             Ok(format!("\n{documentation}export {declaration}\nexport {codec}\n"))
         };
-        self.names.iter().map(declare).collect()
+        self.names.identifiers.iter().map(declare).collect()
     }
 
     fn definition_of(&self, ty: &'a Type) -> Option<&'a TypeDefinition> {
@@ -74,11 +107,8 @@ impl<'a> Types<'a> {
         matches!(self.resolve(ty), Type::Opaque { .. }) || self.definition_of(ty).is_some_and(is_hidden)
     }
 
-    fn opaque(&self) -> Typed {
-        match self.input.style {
-            Style::Plain => Typed::new("unknown", "codec.opaque"),
-            Style::Native => Typed::new("unknown", "codec.json"),
-        }
+    fn is_time(&self, ty: &Type) -> bool {
+        self.input.types.native(ty).and_then(times::kind).is_some()
     }
 
     /// Returns whether a value of the type can be nil on the wire.
@@ -88,51 +118,40 @@ impl<'a> Types<'a> {
 
     pub(super) fn of(&self, ty: &'a Type) -> Result<Typed, String> {
         let plain = self.of_structure(ty)?;
-        let (class, function) = match self.input.types.native(ty) {
-            Some(Native::DateTime) => ("globalThis.Date", "dateTime"),
-            Some(Native::SystemTime) => ("globalThis.Date", "systemTime"),
-            Some(Native::Url) => ("globalThis.URL", "url"),
-            _ => return Ok(plain),
-        };
-        Ok(self.native(class, function, plain))
-    }
-
-    /// Wraps a plain codec in one that also accepts the values of `class`. `conversion` is a name in the runtime.
-    fn native(&self, class: &str, conversion: &str, plain: Typed) -> Typed {
-        match self.input.style {
-            Style::Plain => Typed::new(plain.ty, format!("codec.accepting(codec.{conversion}, {})", plain.codec)),
-            Style::Native => Typed::new(class, format!("codec.receiving(codec.{conversion}, {})", plain.codec)),
-        }
+        let Some(native) = self.input.types.native(ty) else { return Ok(plain) };
+        let codec = &plain.codec;
+        Ok(match (native, times::kind(native)) {
+            (Native::Url, _) => Typed::new("globalThis.URL", format!("codec.receiving(codec.url, {codec})")),
+            (Native::SystemTime, Some(kind)) => Typed::new(self.usage.time(kind), format!("codec.sinceEpoch({codec})")),
+            (_, Some(kind)) => Typed::new(self.usage.time(kind), format!("codec.accepting(codec.{kind}, {codec})")),
+            (_, None) => plain,
+        })
     }
 
     fn of_structure(&self, ty: &'a Type) -> Result<Typed, String> {
         let list = |element: &'a Type, length: String| -> Result<Typed, String> {
             let Typed { ty, codec } = self.of(element)?;
-            let is_union = matches!(element, Type::Optional(_)) || element.is_text_or_number();
-            let ty = if is_union { format!("({ty})") } else { ty };
+            let ty = if matches!(element, Type::Optional(_)) { format!("({ty})") } else { ty };
             Ok(Typed::new(format!("{ty}[]"), format!("codec.list({codec}{length})")))
         };
         Ok(match ty {
             Type::Primitive(primitive) => of_primitive(*primitive)?,
-            _ if ty.is_text_or_number() && self.input.style == Style::Plain => {
-                Typed::new("string | number", "codec.stringOrNumber")
-            }
             Type::Text(_) => of_primitive(Primitive::Str)?,
             Type::TensorOf(element) => {
                 let big = if is_bigint(*element) { "Big" } else { "" };
                 let array = format!("globalThis.{big}{}Array", element_name(*element).ok_or(UNSUPPORTED)?);
                 Typed::new(format!("rpcnet.Tensor<rpcnet.View<{array}>>"), format!("_tensor(\"{element}\")"))
             }
-            Type::Binary => Typed::new("rpcnet.Bytes", "codec.bytes"),
-            Type::List(element) if **element == BYTE => self.of(&Type::Binary)?,
+            Type::Binary => Typed::new("rpcnet.Bytes", "codec.buffer"),
+            Type::List(element) if **element == BYTE => Typed::new("rpcnet.Bytes", "codec.bytes"),
             Type::Set(element) => {
-                let plain = if **element == BYTE { self.of(&Type::Binary)? } else { list(element, String::new())? };
+                let plain = if **element == BYTE { "codec.bytes".into() } else { list(element, String::new())?.codec };
                 let Typed { ty, codec } = self.of(element)?;
-                self.native(&format!("globalThis.Set<{ty}>"), &format!("set({codec})"), plain)
+                Typed::new(format!("globalThis.Set<{ty}>"), format!("codec.receiving(codec.set({codec}), {plain})"))
             }
             Type::List(element) => list(element, String::new())?,
             Type::Array(element, length) => list(element, format!(", {length}"))?,
-            Type::Optional(content) if self.is_opaque(content) => self.opaque(),
+            Type::Optional(content) if self.is_opaque(content) => opaque(),
             Type::Optional(content) => match (self.of(content)?, self.can_be_nil(content)) {
                 (Typed { ty, codec }, false) => Typed::new(format!("{ty} | null"), format!("codec.option({codec})")),
                 (Typed { ty, codec }, true) => {
@@ -147,10 +166,12 @@ impl<'a> Types<'a> {
                 Typed::new(format!("Map<{}, {}>", key.ty, value.ty), codec)
             }
             Type::Named(name) => {
-                let (ty, codec) = self.names.get(&**name).ok_or_else(|| format!("`{name}` is not defined"))?;
-                Typed::new(ty, codec)
+                let (ty, codec) =
+                    self.names.identifiers.get(&**name).ok_or_else(|| format!("`{name}` is not defined"))?;
+                let argument = if self.names.with_times.contains(&**name) { self.usage.argument() } else { "" };
+                Typed::new(format!("{ty}{argument}"), codec)
             }
-            Type::Opaque { .. } => self.opaque(),
+            Type::Opaque { .. } => opaque(),
             _ => return Err(UNSUPPORTED.into()),
         })
     }
@@ -198,14 +219,14 @@ impl<'a> Types<'a> {
         Ok(Typed::new(ty, format!("codec.struct({members}{unknown})")))
     }
 
-    /// Returns the type of a client's arguments, if `alternative` has a further type for some of them.
+    /// Returns the type of a client's arguments. `alternative` returns a further type for an argument.
     pub(super) fn widened(
         &self,
         arguments: &'a [Field],
         alternative: fn(&Self, &'a Type) -> Option<String>,
-    ) -> Result<Option<String>, String> {
-        if arguments.iter().all(|argument| alternative(self, &argument.ty).is_none()) {
-            return Ok(None);
+    ) -> Result<String, String> {
+        if arguments.is_empty() {
+            return Ok(NO_ARGUMENTS.into());
         }
         let mut properties = Vec::new();
         for argument in arguments {
@@ -213,7 +234,7 @@ impl<'a> Types<'a> {
             alternatives.extend(alternative(self, &argument.ty));
             properties.push(declaration(argument, &alternatives.join(" | ")));
         }
-        Ok(Some(block("{", properties, "}")))
+        Ok(block("{", properties, "}"))
     }
 
     /// Returns the type of the typed arrays that can be sent as a list of numbers.
@@ -252,8 +273,8 @@ impl<'a> Types<'a> {
         // Larger integers are a `bigint`.
         let is_small = |value: &i64| i32::try_from(*value).is_ok();
         match self.input.types.types.get(name) {
-            Some(definition) if is_hidden(definition) => Ok(self.opaque()),
-            Some(_) if self.input.style == Style::Native && !values.is_empty() && values.iter().all(is_small) => {
+            Some(definition) if is_hidden(definition) => Ok(opaque()),
+            Some(_) if !values.is_empty() && values.iter().all(is_small) => {
                 let alternatives: Vec<_> = values.iter().map(i64::to_string).collect();
                 Ok(Typed::new(alternatives.join(" | "), format!("codec.oneOf({values:?})")))
             }
@@ -311,7 +332,9 @@ impl<'a> Types<'a> {
     fn beside_tag(&self, fields: &'a Fields, tag: &str) -> Result<Option<Typed>, String> {
         let Fields::Newtype(ty) = fields else { return self.fields(fields) };
         match (self.resolve(ty), self.definition_of(ty)) {
-            (_, Some(TypeDefinition::Struct(Fields::Named(_)))) => self.fields(fields),
+            (resolved, Some(TypeDefinition::Struct(Fields::Named(_)))) if !self.is_time(resolved) => {
+                self.fields(fields)
+            }
             (Type::Primitive(Primitive::Unit), _) | (_, Some(TypeDefinition::Struct(Fields::Unit))) => Ok(None),
             _ => {
                 let Typed { ty, codec } = self.of(ty)?;
@@ -323,6 +346,9 @@ impl<'a> Types<'a> {
     }
 }
 
+/// The arguments of a method without any. This refuses options that are passed in their place.
+pub(super) const NO_ARGUMENTS: &str = "Record<string, never>";
+
 const UNSUPPORTED: &str = "it has a type that this version cannot translate: update `rpcnet`";
 
 /// Returns whether a part of the definition itself is not described.
@@ -331,6 +357,10 @@ fn is_hidden(definition: &TypeDefinition) -> bool {
         TypeDefinition::Enum { variants, .. } => variants.iter().any(|variant| variant.fields == Fields::Opaque),
         other => *other == TypeDefinition::Struct(Fields::Opaque),
     }
+}
+
+fn opaque() -> Typed {
+    Typed::new("unknown", "codec.json")
 }
 
 fn is_bigint(element: Primitive) -> bool {

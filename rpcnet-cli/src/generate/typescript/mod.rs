@@ -5,8 +5,9 @@ mod service;
 mod syntax;
 #[cfg(test)]
 mod tests;
+mod times;
 
-use self::definitions::Types;
+use self::definitions::{Names, Types};
 use super::{input::Input, names::Scope};
 
 const IMPORTS: &str = "\nimport * as rpcnet from \"rpcnet\";\n";
@@ -21,11 +22,12 @@ const RESERVED: &str = "any arguments as async await bigint boolean break case c
     in infer instanceof interface intrinsic is keyof let never new null number object of package private protected \
     public readonly return static string super switch symbol this throw true try type typeof undefined unique unknown \
     var void while with yield AsyncIterable Map Object Promise Record Uint8Array args client codec context exports \
-    handler item options requests require rpcnet _tensor";
+    handler item options requests require rpcnet _tensor _Times";
 
 pub(super) fn generate(input: &Input) -> Result<String, String> {
     let mut scope = Scope::new(RESERVED.split_whitespace());
-    let types = Types::new(input, &mut scope);
+    let names = Names::new(input, &mut scope);
+    let types = Types::new(input, &names);
     let mut parts = vec![types.declarations()?];
     let mut services = Vec::new();
     for (service, schema) in &input.services {

@@ -3,7 +3,7 @@
 use rpcnet_schema::{MethodDescription, Primitive, ServiceDescription, Type};
 
 use super::{
-    definitions::{Typed, Types},
+    definitions::{NO_ARGUMENTS, Typed, Types},
     syntax::{block, camel_case, comment, literal},
 };
 use crate::generate::{method_id, names::Scope, peer_schema::PeerSchema};
@@ -93,13 +93,13 @@ fn parts<'a>(
 ) -> Result<Parts, String> {
     let mut args = types.object(&method.arguments, Some("arguments"))?;
     if method.arguments.is_empty() {
-        // This refuses options that are passed in place of the arguments.
-        args.ty = "Record<string, never>".into();
+        args.ty = NO_ARGUMENTS.into();
     }
-    let response = match method.response {
-        Type::Primitive(Primitive::Unit) if !method.streams_responses => Typed::new("void", "codec.nothing"),
-        _ => types.of(&method.response)?,
+    let response_for = |types: Types<'a>| match method.response {
+        Type::Primitive(Primitive::Unit) if !method.streams_responses => Ok(Typed::new("void", "codec.nothing")),
+        _ => types.of(&method.response),
     };
+    let response = response_for(*types)?;
     let error = types.of(&method.error)?;
     let requests = method.requests.as_ref().map(|ty| types.of(ty)).transpose()?;
 
@@ -125,24 +125,28 @@ fn parts<'a>(
 
     let if_requests = |code: String| if requests.is_some() { code } else { String::new() };
     let passed = if_requests(", requests".into());
+    // The codecs have the types of received values, although they accept more.
+    let cast_unless = |is_equal: bool| if is_equal { "" } else { " as never" };
+    let sending = types.sent();
+    let sent_value = response_for(sending)?.ty;
+    let result_cast = cast_unless(sent_value == *value);
     let (function, returned, result) = match method.streams_responses {
-        true => ("stream", format!("rpcnet.ResponseStream<{value}>"), format!("rpcnet.Items<{value}>")),
-        false => ("call", format!("Promise<{value}>"), value.clone()),
+        true => ("stream", format!("rpcnet.ResponseStream<{value}>"), format!("rpcnet.Items<{sent_value}>")),
+        false => ("call", format!("Promise<{value}>"), sent_value),
     };
     let is_optional = requests.is_none() && method.arguments.iter().all(|argument| argument.optional);
     let default = if is_optional { " = {}" } else { "" };
     let documentation = comment(&method.documentation);
-    // The codec also accepts typed arrays, although it has the type of the arguments that a handler receives.
-    let accepted = types.widened(&method.arguments, Types::typed_arrays)?.unwrap_or_else(|| arguments.clone());
+    let accepted = sending.widened(&method.arguments, Types::typed_arrays)?;
     // Only the class accepts buffers and files, so that a mock of the interface needs to handle just one type.
-    let (sent, cast) = match types.widened(&method.arguments, Types::arrays_or_buffer)? {
-        Some(sent) => (sent, " as never"),
-        None => (arguments.clone(), ""),
-    };
-    let items = if_requests(format!(", requests: rpcnet.Items<{request}>"));
+    let sent = sending.widened(&method.arguments, Types::arrays_or_buffer)?;
+    let cast = cast_unless(sent == *arguments);
+    let sent_request = method.requests.as_ref().map(|ty| sending.of(ty)).transpose()?;
+    let sent_request = sent_request.as_ref().map_or(request, |typed| &typed.ty);
+    let items = if_requests(format!(", requests: rpcnet.Items<{sent_request}>"));
     let (sent_items, items_cast) = match &method.requests {
         Some(ty) if types.is_bytes(ty) => (", requests: rpcnet.Chunks", " as never"),
-        _ => (items.as_str(), ""),
+        _ => (items.as_str(), cast_unless(sent_request == request)),
     };
     let client = format!(
         "\n{documentation}{name}(args: {sent}{default}{sent_items}, options?: rpcnet.CallOptions): {returned} {{\n  \
@@ -156,8 +160,9 @@ fn parts<'a>(
         "{documentation}{key}(args: {arguments}{}, context: rpcnet.Context): {result} | Promise<{result}>;",
         if_requests(format!(", requests: AsyncIterable<{request}>")),
     );
-    let route =
-        format!("rpcnet.route({methods}.{name}, (args, context{passed}) => handler.{name}(args{passed}, context)),");
+    let route = format!(
+        "rpcnet.route({methods}.{name}, (args, context{passed}) => handler.{name}(args{passed}, context){result_cast}),"
+    );
     Ok(Parts { description, client, api, handler, route })
 }
 

@@ -3,14 +3,13 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::generate::input::Style;
 
 /// Generates a service whose method returns the type `Item`.
 fn module(method: &Value, item: &Value) -> Result<String, String> {
     let mut full = json!({"name": "get", "arguments": [], "response": {"named": "Item"}, "error": "binary"});
     full.as_object_mut().expect("an object").extend(method.as_object().expect("an object").clone());
     let service = json!({"name": "Shop", "methods": [full], "types": {"Item": item}});
-    generate(&Input::new(vec![serde_json::from_value(service).expect("a description")], Style::Plain)?)
+    generate(&Input::new(vec![serde_json::from_value(service).expect("a description")])?)
 }
 
 fn record(fields: &Value) -> Value {
@@ -80,4 +79,19 @@ fn a_cursor_must_be_a_described_field() {
     assert!(code.contains(r#"({ ...args, ["after"]: item["eventId"] })"#), "{code}");
     let error = module(&method, &record(&json!([{"name": "other", "type": "binary"}]))).expect_err("a refusal");
     assert!(error.contains("`Shop.get`") && error.contains("`event_id`"), "{error}");
+}
+
+#[test]
+fn only_types_with_a_time_have_a_parameter_for_its_form() {
+    let method = json!({"arguments": [{"name": "items", "type": {"list": {"named": "Item"}}}]});
+    let code = module(&method, &record(&json!([{"name": "day", "type": {"text": "NaiveDate"}}]))).expect("a module");
+    for part in [
+        "interface Item<_Times extends rpcnet.Times = rpcnet.TimeTexts> {\n  day: _Times[\"date\"];",
+        "items: Item<rpcnet.Times>[];\n  }, options?: rpcnet.CallOptions): Promise<Item>",
+        "items: Item[];\n  }, context: rpcnet.Context): Item<rpcnet.Times> |",
+    ] {
+        assert!(code.contains(part), "{part} in {code}");
+    }
+    let code = module(&method, &record(&json!([{"name": "id", "type": {"text": "Uuid"}}]))).expect("a module");
+    assert!(!code.contains("Times"), "{code}");
 }

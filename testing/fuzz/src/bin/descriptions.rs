@@ -17,17 +17,15 @@ mod generate {
 
     use rpcnet_schema::{MethodDescription, ServiceDescription};
 
-    use input::{Input, Style};
+    use input::Input;
 
     fn method_id(service: &ServiceDescription, method: &MethodDescription) -> u64 {
         rpcnet::__internal::encoding::method_id(&format!("{}.{}", service.name, method.name))
     }
 
     pub(super) fn modules(services: &[ServiceDescription]) {
-        for style in [Style::Plain, Style::Native] {
-            if let Ok(input) = Input::new(services.to_vec(), style) {
-                let _ = (python::generate(&input), typescript::generate(&input));
-            }
+        if let Ok(input) = Input::new(services.to_vec()) {
+            let _ = (python::generate(&input), typescript::generate(&input));
         }
     }
 }
