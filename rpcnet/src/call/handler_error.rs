@@ -1,6 +1,7 @@
 //! An error type for handlers, to which any other error converts.
 
 pub(crate) mod io_error;
+mod lost_source;
 mod wrapped;
 
 use std::{error::Error, fmt, ops::Deref, panic::AssertUnwindSafe, sync::Arc};
@@ -9,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tracing::Level;
 
 use self::wrapped::Found;
-pub(super) use self::wrapped::chain;
+pub(super) use self::{lost_source::report_lost_source, wrapped::chain};
 use super::{Context, cause::Cause, error_traits::ClassifiedError};
 use crate::{
     ErrorKind, RpcError,
@@ -263,7 +264,7 @@ pub struct SendErrorTexts;
 
 impl SendErrorTexts {
     /// Returns whether the caller of the current handler receives all texts.
-    pub(super) fn is_on() -> bool {
+    pub(crate) fn is_on() -> bool {
         Context::current().is_some_and(|context| context.extension::<Self>().is_some())
     }
 }

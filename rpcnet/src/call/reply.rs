@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 
 use super::{
     Context, Metadata, error_traits,
-    handler_error::{chain, report},
+    handler_error::{chain, report, report_lost_source},
 };
 use crate::{
     RpcError,
@@ -93,7 +93,7 @@ impl Reply {
         }
     }
 
-    /// Encodes an error of the handler. If it is a variant with `#[serde(skip)]`, the server's log gets it instead.
+    /// Encodes an error of the handler. The server's log gets a variant or a source that has `#[serde(skip)]`.
     pub(crate) fn encode_error<E: Payload + 'static>(error: &E, encoding: Encoding) -> Self {
         let mut scratch = Scratch::take();
         let encoded = match encoding {
@@ -103,7 +103,14 @@ impl Reply {
             Encoding::Json => wire::encode_json(error, &mut scratch.bytes),
         };
         match encoded {
-            Ok(()) => Self::new(Status::Application(error_traits::class(error)), Message::Scratch(scratch)),
+            Ok(()) => {
+                report_lost_source(error, || match encoding {
+                    Encoding::MessagePack | Encoding::Rows => wire::decode(&scratch.bytes[..]).ok(),
+                    #[cfg(feature = "json")]
+                    Encoding::Json => serde_json::from_slice(&scratch.bytes).ok(),
+                });
+                Self::new(Status::Application(error_traits::class(error)), Message::Scratch(scratch))
+            }
             Err(failure) => Self::not_encoded(&failure, error_traits::full_text(error)),
         }
     }

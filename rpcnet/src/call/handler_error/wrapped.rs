@@ -107,4 +107,4 @@ pub(super) fn for_caller(error: &dyn Error) -> Option<HandlerError> {
 }
 
 /// An error may name itself as its source.
-const SOURCES_MAX: usize = 32;
+pub(super) const SOURCES_MAX: usize = 32;
