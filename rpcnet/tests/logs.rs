@@ -24,7 +24,7 @@ use tracing_subscriber::{
     layer::{Context, SubscriberExt},
 };
 
-/// Collects the messages and users of warnings from all threads, and the reasons why shutdowns have given up clients.
+/// Collects the messages and users of warnings and errors from all threads, and the reasons why shutdowns have given up clients.
 #[derive(Clone, Default)]
 struct Warnings(Arc<Mutex<Vec<String>>>);
 
@@ -38,7 +38,7 @@ impl Visit for Warnings {
 
 impl<S: Subscriber> Layer<S> for Warnings {
     fn on_event(&self, event: &tracing::Event<'_>, _: Context<'_, S>) {
-        if *event.metadata().level() == Level::WARN || event.metadata().target().ends_with("serving::drain") {
+        if *event.metadata().level() <= Level::WARN || event.metadata().target().ends_with("serving::drain") {
             event.record(&mut self.clone());
         }
     }
@@ -329,4 +329,65 @@ async fn response_that_is_too_large_is_logged_once_with_its_method_and_limit() {
         let line = format!("response too large: Articles.{method} returned 200005 bytes, the limit is 200000");
         assert_eq!(warnings.count(&line), 1, "{method}: {:#?}", warnings.0);
     }
+}
+
+#[derive(Debug, thiserror::Error, serde::Serialize, serde::Deserialize)]
+#[error("cannot store {name}")]
+struct DiskError {
+    name: String,
+    #[serde(skip)]
+    source: Option<Box<dyn std::error::Error + Send + Sync>>,
+}
+
+#[derive(Debug, thiserror::Error, serde::Serialize, serde::Deserialize)]
+#[error("the quota is used up")]
+struct Quota;
+
+#[derive(Debug, thiserror::Error, serde::Serialize, serde::Deserialize)]
+#[error("cannot reserve")]
+struct ReserveError(#[source] Quota);
+
+#[rpcnet::service]
+trait Disk {
+    async fn store(&self, name: String) -> Result<(), DiskError> {
+        Err(DiskError { name, source: Some("sector 7 is bad".into()) })
+    }
+
+    async fn reserve(&self) -> Result<(), ReserveError> {
+        Err(ReserveError(Quota))
+    }
+}
+
+impl Disk for () {}
+
+#[tokio::test]
+async fn source_of_an_error_is_logged_only_if_it_does_not_arrive() {
+    let warnings = Warnings::of_all_tests();
+    let disk = DiskClient::new(rpcnet::InProcess::new(DiskServer::new(())));
+    let error = disk.store("diary.txt".into()).await.err().and_then(rpcnet::CallError::into_application);
+    assert!(error.is_some_and(|error| error.name == "diary.txt" && error.source.is_none()));
+    assert!(warnings.contain("Disk.store failed: logs::DiskError: sector 7 is bad"));
+    assert!(!warnings.contain("diary.txt"));
+    disk.reserve().await.expect_err("no quota");
+    assert!(!warnings.contain("Disk.reserve"));
+}
+
+#[rpcnet::service(implement)]
+trait Logins {
+    #[rpc(on_client = self.note_failure().await.unwrap_or_default())]
+    async fn note_failure(&self);
+
+    async fn failures(&self) -> Result<u8, String>;
+}
+
+#[tokio::test]
+async fn failed_call_that_a_client_cannot_return_is_logged() {
+    let warnings = Warnings::of_all_tests();
+    let broken = LoginsClient::new(rpcnet::InProcess::new(DiskServer::new(())));
+    Logins::note_failure(&broken).await;
+    assert!(warnings.contain("call failed: Logins.note_failure: "));
+
+    let middle = LoginsClient::new(rpcnet::InProcess::new(LoginsServer::new(broken)));
+    middle.failures().await.expect_err("no such method");
+    assert!(warnings.contain("call failed: Logins.failures: "));
 }

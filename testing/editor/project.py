@@ -134,6 +134,7 @@ pub trait Reader: Send + Sync {
     async fn first(&self) -> Outcome<User>;
     #[rpc(skip)]
     async fn fill(&self, user: &mut User) -> Result<(), Failure>;
+    #[rpc(on_client)]
     fn key(&self) -> u8 { 0 }
 }
 

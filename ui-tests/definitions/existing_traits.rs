@@ -27,6 +27,7 @@ pub trait Reader: Send + Sync {
     #[rpc(skip)]
     async fn fill(&self, buffer: &mut [u8]) -> Result<(), Failure>;
 
+    #[rpc(on_client)]
     fn separator(&self) -> char {
         '/'
     }
@@ -51,4 +52,21 @@ pub trait Combined
 where
     Self: Writer,
 {
+}
+
+/// The client does not implement this trait, which is no error until a program needs that.
+#[rpcnet::service(implement)]
+pub trait Archive {
+    const LIMIT: u8 = 1;
+
+    async fn size(&self) -> Result<u64, Failure>;
+
+    fn is_read_only(&self) -> bool {
+        false
+    }
+
+    #[cfg(true)]
+    fn is_full(&self) -> bool {
+        false
+    }
 }

@@ -71,3 +71,19 @@ impl Own for OwnClient {
 
     fn handle(&self) {}
 }
+
+/// Nothing uses the client as the implementation, so the defaults need no option.
+#[::rpcnet::service(implement)]
+pub trait Defaults {
+    const LIMIT: u8 = 1;
+    #[rpc(on_client = 2)]
+    const BATCH: u8;
+
+    #[rpc(on_client = self.count().await.unwrap_or(0))]
+    async fn count(&self) -> u8;
+    fn r#type(&self) {}
+    #[cfg(true)]
+    fn present(&self) {}
+    #[cfg(false)]
+    fn absent(&self) {}
+}

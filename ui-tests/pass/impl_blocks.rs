@@ -66,6 +66,11 @@ where
         async { Ok(()) }
     }
 
+    #[rpc(lazy)]
+    pub fn at_once(&self) -> impl Future<Output = Outcome<()>> + Send {
+        std::future::ready(Ok(()))
+    }
+
     pub async fn watch(&self) -> impl Stream<Item = Outcome<u8>> {
         stream::empty()
     }

@@ -53,7 +53,7 @@ fn replaced(
 }
 
 /// Parses an `impl` block without the bodies of its methods, which may be long, incomplete, or newer than the parser.
-/// Also returns the syntax error for which members were left out.
+/// A body that is one `async` block becomes an empty such block. Also returns the syntax error for which members were left out.
 pub(crate) fn parse_block(item: TokenStream) -> syn::Result<(ItemImpl, Option<syn::Error>)> {
     let item = with_members(item, without_bodies);
     crate::input::check_depth(item.clone())?;
@@ -74,12 +74,40 @@ fn without_bodies(members: TokenStream) -> TokenStream {
         let ends_member = !matches!(tokens.peek(), Some(TokenTree::Punct(next)) if next.as_char() != '#');
         result.push(match &token {
             TokenTree::Group(body) if body.delimiter() == Delimiter::Brace && ends_member => {
-                regrouped(body, TokenStream::new())
+                regrouped(body, if is_async_block(body.stream()) { quote!(async {}) } else { TokenStream::new() })
             }
             _ => token,
         });
     }
     result.into_iter().collect()
+}
+
+/// Returns whether a body is one `async` block, which may be boxed. Such a body runs nothing before its first poll.
+pub(crate) fn is_async_block(mut body: TokenStream) -> bool {
+    use TokenTree::{Group, Ident, Punct};
+    loop {
+        body = match &*Vec::from_iter(body) {
+            [Ident(first), Group(_)] if first == "async" => return true,
+            [Ident(first), Ident(second), Group(_)] if first == "async" && second == "move" => return true,
+            [Group(inner)] => inner.stream(),
+            [Ident(first), value @ .., Punct(end)] if first == "return" && end.as_char() == ';' => quote!(#(#value)*),
+            [future @ .., Punct(dot), Ident(method), Group(_)] if dot.as_char() == '.' && method == "boxed" => {
+                quote!(#(#future)*)
+            }
+            [path @ .., Group(future)] if is_box_pin(path) => {
+                let mut argument = Vec::from_iter(future.stream());
+                argument.pop_if(|last| matches!(last, Punct(comma) if comma.as_char() == ','));
+                argument.into_iter().collect()
+            }
+            _ => return false,
+        };
+    }
+}
+
+fn is_box_pin(path: &[TokenTree]) -> bool {
+    let text = || String::from_iter(path.iter().map(ToString::to_string));
+    matches!(path.last(), Some(TokenTree::Ident(last)) if last == "pin")
+        && ["Box::pin", "std::boxed::Box::pin"].contains(&text().trim_start_matches("::"))
 }
 
 /// Replaces the content of the braces with which `item` ends.

@@ -7,12 +7,12 @@ use proc_macro2::{Ident, TokenStream};
 use syn::ext::IdentExt;
 use syn::visit_mut::VisitMut;
 use syn::{
-    Attribute, ItemTrait, Meta, PatType, Path, PathArguments, ReturnType, Signature, TraitItemFn, Type, TypeParamBound,
-    WherePredicate, parse_quote,
+    Attribute, ItemTrait, Meta, PatType, Path, PathArguments, ReturnType, Signature, TraitItemConst, TraitItemFn, Type,
+    TypeParamBound, WherePredicate, parse_quote,
 };
 
 use crate::block::Block;
-use crate::options::{Implement, MethodOptions, ServiceOptions};
+use crate::options::{Implement, MethodOptions, OnClient, ServiceOptions};
 use crate::returned::Returned;
 use crate::sent_error::{OpenError, SentError};
 use crate::{borrowed, stream};
@@ -28,6 +28,7 @@ pub(crate) struct Service {
     pub(crate) methods: Vec<Method>,
     /// The methods that are not served, such as synchronous and skipped ones.
     pub(crate) local: Vec<Method>,
+    pub(crate) constants: Vec<Constant>,
     pub(crate) open_error: Option<OpenError>,
     /// The syntax error for which items were removed from `original`.
     pub(crate) syntax_error: Option<syn::Error>,
@@ -110,6 +111,20 @@ pub(crate) struct AsyncTrait {
 impl AsyncTrait {
     pub(crate) fn is_used(&self) -> bool {
         !self.attributes.is_empty()
+    }
+}
+
+/// An associated constant of the trait.
+pub(crate) struct Constant {
+    pub(crate) original: TraitItemConst,
+    pub(crate) attributes: Attributes,
+    pub(crate) on_client: Option<OnClient>,
+}
+
+impl Constant {
+    /// Returns the expression of the option `on_client`.
+    pub(crate) fn client_value(&self) -> Option<&TokenStream> {
+        self.on_client.as_ref()?.body.as_ref()
     }
 }
 

@@ -92,23 +92,26 @@ pub(crate) struct MethodOptions {
     pub(crate) stream: bool,
     /// `on_client` or `on_client = expression`.
     pub(crate) on_client: Option<OnClient>,
-    /// The options other than `skip` and `on_client`, as they are written.
+    /// `lazy`: the `fn` of an `impl` block may run only when its future is polled.
+    pub(crate) lazy: Option<Path>,
+    /// The options other than `skip`, `on_client` and `lazy`, as they are written.
     pub(crate) of_calls: Vec<Meta>,
 }
 
-/// The body of a method where a client implements the trait.
+/// The body of a method, or the value of a constant, where a client implements the trait.
 pub(crate) struct OnClient {
     pub(crate) key: Path,
-    /// `None` stands for the method's default body.
+    /// `None` stands for the trait's default.
     pub(crate) body: Option<TokenStream>,
 }
 
 /// The names of the options of a method.
-pub(crate) const METHOD_OPTIONS: [&str; 11] = [
+pub(crate) const METHOD_OPTIONS: [&str; 12] = [
     "allow",
     "cursor",
     "error",
     "idempotent",
+    "lazy",
     "no_cancel",
     "on_client",
     "rename",
@@ -191,12 +194,23 @@ impl MethodOptions {
                 "error" => options.error = error_type(&meta, errors),
                 "skip" => options.skip = flag(&meta, key, "rpc", errors).is_some(),
                 "on_client" => options.on_client = on_client(&meta, errors),
+                "lazy" => options.lazy = flag(&meta, key, "rpc", errors),
                 "stream" => options.stream = flag(&meta, key, "rpc", errors).is_some(),
                 _ => unreachable!("`{key}` is in `METHOD_OPTIONS`, but is not read"),
             }
-            options.of_calls.extend((!matches!(key, "skip" | "on_client")).then_some(meta));
+            options.of_calls.extend((!matches!(key, "skip" | "on_client" | "lazy")).then_some(meta));
         }
         options
+    }
+}
+
+impl OnClient {
+    /// Reads the options of an associated constant, which can have only this one.
+    pub(crate) fn of_constant(attributes: &[Attribute], errors: &mut Errors) -> Option<Self> {
+        let rpc = attributes.iter().filter(|attribute| is_rpc(attribute.path()));
+        let metas = rpc.flat_map(|attribute| method_entries(attribute, errors)).collect();
+        let (_, meta) = known(metas, &["on_client"], errors).pop()?;
+        on_client(&meta, errors)
     }
 }
 

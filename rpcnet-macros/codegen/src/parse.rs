@@ -12,10 +12,10 @@ use syn::{
 
 use crate::errors::Errors;
 use crate::model::{
-    Argument, AsyncTrait, Attributes, Method, Output, Requests, Responses, Service, StreamForm, future_output,
+    Argument, AsyncTrait, Attributes, Constant, Method, Output, Requests, Responses, Service, StreamForm, future_output,
 };
 use crate::names::{located, mentions};
-use crate::options::{MethodOptions, ServiceOptions, is_rpc};
+use crate::options::{MethodOptions, OnClient, ServiceOptions, is_rpc};
 use crate::sent_error::{OpenError, SentError, may_be_opaque};
 use crate::{block, borrowed, input, members, mock, recover, stream};
 
@@ -59,7 +59,19 @@ pub(crate) fn service(attribute: TokenStream, item: TokenStream, errors: &mut Er
             None => SentError::Declared,
         };
     }
-    Ok(Service { original, block, options, async_trait, methods, local, open_error, syntax_error, is_locked: false })
+    let constants = constants(&original, errors);
+    Ok(Service {
+        original,
+        block,
+        options,
+        async_trait,
+        methods,
+        local,
+        constants,
+        open_error,
+        syntax_error,
+        is_locked: false,
+    })
 }
 
 const OR_SKIP: &str = "or leave the method out with `#[rpc(skip)]`";
@@ -115,6 +127,15 @@ fn not_a_trait(item: &Item) -> syn::Error {
     let message =
         format!("a service cannot be {kind}: put `#[rpcnet::service]` on a trait, or on the `impl` block of a struct");
     syn::Error::new_spanned(tokens, message)
+}
+
+fn constants(original: &ItemTrait, errors: &mut Errors) -> Vec<Constant> {
+    let constant = |item: &TraitItem| {
+        let TraitItem::Const(item) = item else { return None };
+        let on_client = OnClient::of_constant(&item.attrs, errors);
+        Some(Constant { original: item.clone(), attributes: Attributes::sort(&item.attrs), on_client })
+    };
+    original.items.iter().filter_map(constant).collect()
 }
 
 fn methods(original: &ItemTrait, service: &ServiceOptions, errors: &mut Errors) -> Vec<Method> {

@@ -10,7 +10,8 @@ use parking_lot::Mutex;
 
 use crate::{
     CallError, ErrorKind, Executed, HandlerError, ResponseStream, RpcError,
-    call::{Detected, NoError, debug_fields, io_error},
+    call::{Context, Detected, NoError, SendErrorTexts, debug_fields, io_error},
+    sys::LogLimit,
 };
 
 /// Turns the result of a call with the value `T` and the sent error `W` into the declared type `R`, by the rule `M`.
@@ -174,6 +175,18 @@ impl FromRpcError for io::Error {
 }
 
 #[diagnostic::do_not_recommend]
+impl FromRpcError for String {
+    fn from_rpc_error(error: RpcError) -> Self {
+        // A handler may return this text to its own caller, which must not learn of other servers.
+        if Context::current().is_none() || SendErrorTexts::is_on() {
+            return error.to_string();
+        }
+        log(&error);
+        "a call of the handler failed: see the log of the server".to_owned()
+    }
+}
+
+#[diagnostic::do_not_recommend]
 impl<E: From<RpcError> + 'static> FromRpcError for E {
     fn from_rpc_error(error: RpcError) -> E {
         let mut converted = E::from(error.clone());
@@ -182,5 +195,20 @@ impl<E: From<RpcError> + 'static> FromRpcError for E {
             *hidden = HandlerError::of_failed_call(error);
         }
         converted
+    }
+}
+
+/// Logs the failure of a call that the body of `on_client` makes for a method without a `Result`.
+pub async fn log_failure<T, E: 'static>(call: impl Future<Output = Result<T, E>>) -> Result<T, E> {
+    call.await.inspect_err(|error| <dyn Any>::downcast_ref(error).into_iter().for_each(log))
+}
+
+/// Logs a failure that the caller of the trait's method does not see.
+#[cold]
+fn log(error: &RpcError) {
+    static LOG: LogLimit = LogLimit::new();
+    const EVENT: &str = "call failed";
+    if let Some(suppressed) = LOG.next_cause(EVENT, error.method().unwrap_or_default()) {
+        tracing::warn!(suppressed, "{EVENT}: {error}");
     }
 }

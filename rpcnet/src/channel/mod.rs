@@ -38,7 +38,7 @@ mod sink;
 mod streaming;
 
 pub use any::AnyChannel;
-pub use as_declared::{Available, Conversion, Converted};
+pub use as_declared::{Available, Conversion, Converted, log_failure};
 #[cfg(not(browser))]
 pub use blocking::{Blocking, BlockingRequests};
 pub use blocking::{BlockingCallResult, BlockingResponses};

@@ -23,6 +23,8 @@ mod bad_implement;
 mod bad_item_name;
 #[path = "../../fixed/bad_wire_name.rs"]
 mod bad_wire_name;
+#[path = "../../fixed/block_eager_future.rs"]
+mod block_eager_future;
 #[path = "../../fixed/block_local_option.rs"]
 mod block_local_option;
 #[path = "../../fixed/block_option.rs"]
@@ -41,6 +43,8 @@ mod client_blanket_bound;
 mod client_blanket_impl;
 #[path = "../../fixed/client_body.rs"]
 mod client_body;
+#[path = "../../fixed/client_default.rs"]
+mod client_default;
 #[path = "../../fixed/client_error.rs"]
 mod client_error;
 #[path = "../../fixed/client_local_method.rs"]

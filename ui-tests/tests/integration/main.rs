@@ -5,6 +5,7 @@ pub extern crate rpcnet as renamed;
 
 mod architecture;
 mod compiler;
+mod defaults;
 mod definitions;
 mod failure_scenarios;
 mod fixed;

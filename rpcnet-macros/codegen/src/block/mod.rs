@@ -128,14 +128,29 @@ fn is_in_trait(method: &ImplItemFn, visibility: &Visibility, errors: &mut Errors
     });
     let is_async = method.sig.asyncness.is_some() || future_output(&method.sig).is_some();
     if is_visible && is_shared && (options.on_client.is_some() || (is_async && !options.skip)) {
+        if options.lazy.is_none() {
+            eager_future(method, errors);
+        }
         return true;
     }
-    if errors.take(invalid) && (options.on_client.is_some() || !options.of_calls.is_empty()) {
+    if errors.take(invalid) && (options.on_client.is_some() || options.lazy.is_some() || !options.of_calls.is_empty()) {
         let form = if options.on_client.is_some() { "pub fn" } else { "pub async fn" };
         let name = &method.sig.ident;
         errors.at(name, format!("this method stays local: write `{form} {name}(&self, ..)`, or remove its options"));
     }
     false
+}
+
+/// Rejects a `fn` that may work before it returns its future. The trait has an `async fn` in its place.
+fn eager_future(method: &ImplItemFn, errors: &mut Errors) {
+    if future_output(&method.sig).is_some() && !members::is_async_block(method.block.to_token_stream()) {
+        let name = &method.sig.ident;
+        let message = format!(
+            "`{name}` starts when it is called, but behind the trait only when its future is polled: write \
+             `#[rpc(lazy)]` if each caller awaits it at once, or leave the method out with `#[rpc(skip)]`"
+        );
+        errors.at(name, message);
+    }
 }
 
 /// Rejects a signature that depends on a parameter of the block.

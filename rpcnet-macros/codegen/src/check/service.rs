@@ -30,7 +30,10 @@ pub(super) fn run(service: &Service, errors: &mut Errors) {
     }
     block_option(service, errors);
     for method in service.methods.iter().chain(&service.local) {
-        client_body(service, method, errors);
+        client_body(service, method.options.on_client.as_ref(), method.original.default.is_some(), errors);
+    }
+    for constant in service.constants.iter().filter(|_| service.is_implemented()) {
+        client_body(service, constant.on_client.as_ref(), constant.original.default.is_some(), errors);
     }
     for method in &service.local {
         skipped_with_option(method, errors);
@@ -85,12 +88,12 @@ fn skipped_with_option(method: &Method, errors: &mut Errors) {
     }
 }
 
-fn client_body(service: &Service, method: &Method, errors: &mut Errors) {
-    let Some(OnClient { key, body }) = &method.options.on_client else { return };
+fn client_body(service: &Service, on_client: Option<&OnClient>, has_default: bool, errors: &mut Errors) {
+    let Some(OnClient { key, body }) = on_client else { return };
     if !service.is_implemented() {
         errors.at(key, "the client does not implement the trait: write `#[rpcnet::service(implement)]`");
-    } else if body.is_none() && method.original.default.is_none() {
-        errors.at(key, "the client has no body for this method: write, for example, `on_client = false`");
+    } else if body.is_none() && !has_default {
+        errors.at(key, "this item has no default for the client: write, for example, `on_client = false`");
     }
 }
 
@@ -103,6 +106,10 @@ fn block_option(service: &Service, errors: &mut Errors) {
     ];
     for (key, tokens) in given.into_iter().filter(|(_, tokens)| tokens.is_some() && service.block.is_none()) {
         errors.at(tokens, format!("`{key}` is only for an `impl` block: remove it, and change the trait itself"));
+    }
+    let methods = service.methods.iter().chain(&service.local).filter(|_| service.block.is_none());
+    for key in methods.filter_map(|method| method.options.lazy.as_ref()) {
+        errors.at(key, "`lazy` is only for an `impl` block: remove it");
     }
 }
 

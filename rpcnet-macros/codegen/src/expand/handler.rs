@@ -4,7 +4,7 @@ use proc_macro2::{Span, TokenStream, TokenTree};
 use quote::{ToTokens, format_ident, quote, quote_spanned};
 use syn::ext::IdentExt;
 use syn::spanned::Spanned;
-use syn::{Attribute, ItemTrait, Signature, TraitItem, TraitItemFn, Type, parse_quote_spanned};
+use syn::{Attribute, ItemTrait, Signature, TraitItem, TraitItemConst, TraitItemFn, Type, parse_quote_spanned};
 
 use super::{Context, Reader, supertraits};
 use crate::model::{Argument, Method, Output, Service};
@@ -50,11 +50,15 @@ pub(super) fn without_options(service: &Service) -> TokenStream {
     let mut definition = service.original.clone();
     definition.attrs.retain(|attribute| !is_rpc(attribute.path()));
     for item in &mut definition.items {
-        if let TraitItem::Fn(method) = item {
-            method.attrs.retain(|attribute| !is_rpc(attribute.path()));
-        }
+        remove_options(item);
     }
     definition.into_token_stream()
+}
+
+fn remove_options(item: &mut TraitItem) {
+    if let TraitItem::Fn(TraitItemFn { attrs, .. }) | TraitItem::Const(TraitItemConst { attrs, .. }) = item {
+        attrs.retain(|attribute| !is_rpc(attribute.path()));
+    }
 }
 
 fn with_send_futures(context: &Context<'_>) -> TokenStream {
@@ -64,6 +68,8 @@ fn with_send_futures(context: &Context<'_>) -> TokenStream {
     let owns_data = (!service.is_implemented()).then(|| quote!(+ 'static));
     let clause = &generics.where_clause;
     let associated = items.iter().filter(|item| matches!(item, TraitItem::Const(_) | TraitItem::Type(_)));
+    let mut associated = Vec::from_iter(associated.cloned());
+    associated.iter_mut().for_each(remove_options);
     let bodies: TokenStream = service.methods.iter().map(|method| method.original.default.to_token_stream()).collect();
     let methods = service.methods.iter().chain(&service.local).map(|method| {
         // The future of a skipped method must be `Send` only if a default body awaits it.

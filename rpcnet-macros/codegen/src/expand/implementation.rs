@@ -5,17 +5,19 @@
 use std::collections::HashSet;
 use std::mem;
 
-use proc_macro2::{Ident, Span, TokenStream, TokenTree};
+use proc_macro2::{Delimiter, Ident, Span, TokenStream, TokenTree};
 use quote::{ToTokens, format_ident, quote};
 use syn::visit_mut::VisitMut;
-use syn::{FnArg, ItemImpl, TraitItem, Type, parse_quote};
+use syn::{FnArg, ItemImpl, TraitItem, TraitItemConst, Type, parse_quote};
 
+use super::defaults::Defaults;
 use super::obstacle::{Obstacles, can_refuse};
 use super::returned::{ReturnType, parts_of_result};
 use super::sent::Replaceable;
 use super::{Context, Reader, allows_for_users, call};
 use crate::model::{Method, Output, StreamForm, future_output};
 use crate::names::{Names, at_attribute, mentions, unused};
+use crate::returned::Returned;
 use crate::sent_error::{OpenError, SentError};
 use crate::{members, stream};
 
@@ -65,14 +67,27 @@ pub(super) struct Parts {
 
 fn implementations(context: &Context<'_>, targets: impl Iterator<Item = Target>) -> TokenStream {
     let obstacles = Obstacles::find(context.service);
-    let all: TokenStream = targets.filter_map(|target| implementation(context, target, obstacles.as_ref())).collect();
-    match obstacles.filter(|_| !all.is_empty()).map(|obstacles| obstacles.declarations(context)) {
-        Some(declarations) => quote!(const _: () = { #declarations #all };),
-        None => all,
+    let Defaults { bounds, scopes } = Defaults::of(context);
+    let all: TokenStream =
+        targets.filter_map(|target| implementation(context, target, obstacles.as_ref(), &bounds)).collect();
+    if all.is_empty() {
+        return all;
     }
+    within(all, scopes.into_iter().chain(obstacles.map(|obstacles| obstacles.declarations(context))))
 }
 
-fn implementation(context: &Context<'_>, target: Target, obstacle: Option<&Obstacles<'_>>) -> Option<TokenStream> {
+/// Puts `code` into nested blocks that declare the items of `scopes`. The first one is the innermost.
+fn within(code: TokenStream, scopes: impl IntoIterator<Item = TokenStream>) -> TokenStream {
+    let scopes = scopes.into_iter().filter(|items| !items.is_empty());
+    scopes.fold(code, |inner, items| quote!(const _: () = { #items #inner };))
+}
+
+fn implementation(
+    context: &Context<'_>,
+    target: Target,
+    obstacle: Option<&Obstacles<'_>>,
+    defaults: &[TokenStream],
+) -> Option<TokenStream> {
     let Context { service, names, private, allows, .. } = context;
     let Parts { items, bounds, declarations, fallbacks } = match obstacle {
         None => Body { context, target, conversions: Vec::new() }.parts(),
@@ -104,6 +119,7 @@ fn implementation(context: &Context<'_>, target: Target, obstacle: Option<&Obsta
             #(Self: #supertraits,)*
             #(#predicates,)*
             #(#bounds,)*
+            #(#defaults,)*
         {
             #(type #definition = #sent;)*
             #items
@@ -114,8 +130,7 @@ fn implementation(context: &Context<'_>, target: Target, obstacle: Option<&Obsta
     if let Some(open) = service.open_error.as_ref().filter(is_own) {
         open.replacer(&sent).visit_item_impl_mut(&mut item);
     }
-    let scopes = [declarations, fallbacks].into_iter().filter(|items| !items.is_empty());
-    Some(scopes.fold(item.into_token_stream(), |inner, items| quote!(const _: () = { #items #inner };)))
+    Some(within(item.into_token_stream(), [declarations, fallbacks]))
 }
 
 /// Generates a method of an implementation. Arguments for which `names` has none are ignored.
@@ -158,6 +173,26 @@ fn with_receiver(tokens: TokenStream, variable: &Ident) -> TokenStream {
     result
 }
 
+/// Passes the future of each `self.method(..)` to `function`.
+fn with_wrapped_calls(tokens: TokenStream, method: &Ident, function: &TokenStream) -> TokenStream {
+    let mut result = Vec::new();
+    for token in tokens {
+        result.push(match token {
+            TokenTree::Group(group) => members::regrouped(&group, with_wrapped_calls(group.stream(), method, function)),
+            other => other,
+        });
+        if let Some([TokenTree::Ident(this), TokenTree::Punct(dot), TokenTree::Ident(name), TokenTree::Group(list)]) =
+            result.last_chunk()
+            && (this == "self" && dot.as_char() == '.' && name == method && list.delimiter() == Delimiter::Parenthesis)
+        {
+            let call = [this.clone().into(), dot.clone().into(), name.clone().into(), TokenTree::from(list.clone())];
+            result.truncate(result.len() - call.len());
+            result.extend(quote!(#function(#(#call)*)));
+        }
+    }
+    result.into_iter().collect()
+}
+
 /// Generates the methods of an implementation, and collects the conversions that they use.
 struct Body<'a> {
     context: &'a Context<'a>,
@@ -169,6 +204,12 @@ impl<'a> Body<'a> {
     fn parts(mut self) -> Parts {
         let Context { service, private, reader, .. } = self.context;
         let mut parts = Parts::default();
+        for constant in &service.constants {
+            let (TraitItemConst { ident, ty, .. }, cfgs) = (&constant.original, &constant.attributes.cfgs);
+            let allows = allows_for_users(&constant.attributes);
+            let item = |value| quote!(#(#cfgs)* #(#allows)* const #ident: #ty = #value;);
+            parts.items.extend(constant.client_value().map(item));
+        }
         for method in &service.methods {
             parts.items.extend(self.on_client(method).unwrap_or_else(|| self.remote(method)));
         }
@@ -203,8 +244,12 @@ impl<'a> Body<'a> {
 
     /// Generates a method with the body of its option `on_client`, in which `self` is the generated client.
     fn on_client(&self, method: &Method) -> Option<TokenStream> {
-        let Context { names, private, .. } = self.context;
+        let Context { service, names, private, .. } = self.context;
         let mut body = method.client_body()?.clone();
+        let is_served = service.methods.iter().any(|served| served.ident() == method.ident());
+        if is_served && method.output.returned() != Returned::Result {
+            body = with_wrapped_calls(body, method.ident(), &quote!(#private::log_failure));
+        }
         let arguments = Vec::from_iter(method.inputs().map(|argument| argument.name.clone()));
         if let Some(receiver) = method.original.sig.receiver()
             && mentions(&body, &receiver.self_token.into())

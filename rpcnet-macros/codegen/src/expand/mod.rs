@@ -9,6 +9,7 @@
 mod advice;
 mod call;
 mod client;
+mod defaults;
 mod description;
 pub(crate) mod fallback;
 mod handler;

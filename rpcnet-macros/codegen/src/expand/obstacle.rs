@@ -6,7 +6,7 @@ use syn::{TraitItem, TraitItemConst, TraitItemType};
 
 use super::Context;
 use super::implementation::{Parts, function};
-use crate::model::{Attributes, Method, Output, Service, StreamForm};
+use crate::model::{Attributes, Constant, Method, Output, Service, StreamForm};
 use crate::names::{at_attribute, generated_at, located, mentions};
 use crate::returned::Returned;
 use crate::{borrowed, stream};
@@ -25,7 +25,8 @@ impl<'a> Obstacles<'a> {
             method.client_body().is_none()
                 && (method.attributes.cfgs.is_empty() || stream::has_opaque_part(method.output.whole()))
         };
-        let values = types(service).map(|item| &item.ident).chain(constants(service).map(|item| &item.ident));
+        let unknown = constants(service).filter(|constant| constant.client_value().is_none());
+        let values = types(service).map(|item| &item.ident).chain(unknown.map(|constant| &constant.original.ident));
         let plain =
             service.methods.iter().filter(needs_body).filter(|method| method.output.returned() == Returned::Plain);
         let local = service.local.iter().filter(needs_body);
@@ -84,8 +85,8 @@ impl<'a> Obstacles<'a> {
             parts.bounds.push(quote!(for<'never> <#table as #obstacle>::Type: #bounds));
             parts.items.extend(quote!(#(#cfgs)* type #ident = <#table as #obstacle>::Type;));
         }
-        for TraitItemConst { attrs, ident, ty, .. } in constants(service) {
-            let cfgs = Attributes::sort(attrs).cfgs;
+        for Constant { original: TraitItemConst { ident, ty, .. }, attributes, .. } in constants(service) {
+            let cfgs = &attributes.cfgs;
             parts.items.extend(quote!(#(#cfgs)* const #ident: #ty = #private::obstacles::value();));
         }
         for method in service.methods.iter().chain(&service.local).filter(is_required) {
@@ -119,11 +120,8 @@ fn types(service: &Service) -> impl Iterator<Item = &TraitItemType> {
 }
 
 /// Returns the associated constants without a default.
-fn constants(service: &Service) -> impl Iterator<Item = &TraitItemConst> {
-    service.original.items.iter().filter_map(|item| match item {
-        TraitItem::Const(item) if item.default.is_none() => Some(item),
-        _ => None,
-    })
+fn constants(service: &Service) -> impl Iterator<Item = &Constant> {
+    service.constants.iter().filter(|constant| constant.original.default.is_none())
 }
 
 /// Returns whether a client can implement a skipped method by returning an error.

@@ -286,3 +286,40 @@ fn type_changes_that_certainly_break_clients_are_errors() {
         check_types(ty, "&self, value: V) -> Result<Option<Order>, E>", &["do not expect `None`"]);
     }
 }
+
+#[test]
+fn fn_of_a_block_needs_lazy_unless_its_body_is_one_async_block() {
+    let block =
+        |option, body| format!("impl S {{ {option} pub fn f(&self) -> impl Future<Output = u8> {{ {body} }} }}");
+    for body in [
+        "async { 1 }",
+        "async move { self.start(); 1 }",
+        "Box::pin(async move { 1 },)",
+        "::std::boxed::Box::pin(async { 1 })",
+        "async { 1 }.boxed()",
+        "return { async { 1 } };",
+    ] {
+        check(&block("", body), &[]);
+    }
+    for body in [
+        "self.start(); async { 1 }",
+        "self.start(); Box::pin(async { 1 })",
+        "self.start(); async { 1 }.boxed()",
+        "ready(self.start())",
+        "spawn(async { 1 })",
+        "Box::pin(self.start())",
+        "async { 1 }.then(self.start())",
+    ] {
+        check(&block("", body), &["`f` starts when it is called"]);
+        check(&block("#[rpc(on_client = 0)]", body), &["`f` starts when it is called"]);
+        check(&block("#[rpc(lazy)]", body), &[]);
+    }
+    check("trait T { #[rpc(lazy)] async fn f(&self); }", &["`lazy` is only for an `impl` block"]);
+}
+
+#[test]
+fn constant_has_only_the_option_on_client() {
+    let service = |constant| format!("#[async_trait] trait T {{ {constant} async fn f(&self); }}");
+    check(&service("#[rpc(skip)] const A: u8 = 1;"), &["unknown option"]);
+    check(&service("#[rpc(on_client)] const A: u8;"), &["no default for the client"]);
+}

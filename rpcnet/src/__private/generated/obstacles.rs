@@ -1,4 +1,4 @@
-//! The reasons why a client does not implement its trait. No type implements these traits.
+//! The reasons why a client does not implement its trait. No table of methods implements these traits.
 //!
 //! Generated code writes an implementation that requires one of them, so that rustc prints its message. Such an
 //! implementation conflicts with no other one.
@@ -40,14 +40,27 @@ obstacles! {
     /// An associated type or constant has no value.
     HasValue:
         "the client does not implement the trait: it has no value for `{Items}`",
-        "write `implement()`, and implement the trait for the client yourself";
+        "give a constant a value with `#[rpc(on_client = ..)]`",
+        "for an associated type, write `implement()`, and implement the trait for the client yourself";
+
+    /// A local method or a constant has a default, and lacks the option `on_client`.
+    IsConfirmed:
+        "the client does not implement the trait: it would use the default of `{Items}`, not the server's implementation",
+        "write `#[rpc(on_client)]` on each such item if its default is right for a client, or `#[rpc(on_client = ..)]`",
+        "to call the server instead, write an `async fn` without `#[rpc(skip)]`";
 
     /// Several of these reasons apply.
     HasItems:
         "the client does not implement the trait: it has nothing for `{Items}`",
         "a client calls a method if it is async and returns a `Result`",
-        "give another method a body with `#[rpc(on_client = ..)]`, which the client runs instead of the server's",
-        "for an associated type or constant, write `implement()`, and implement the trait for the client yourself";
+        "give another method or a constant `#[rpc(on_client = ..)]`, which the client evaluates instead of the server's",
+        "for an associated type, write `implement()`, and implement the trait for the client yourself";
+}
+
+/// Takes the place of the table for a default that a `cfg` has removed.
+#[diagnostic::do_not_recommend]
+impl<Items> IsConfirmed<Items> for () {
+    type Type = ();
 }
 
 /// Takes the place of the conversion for a local method with a `cfg` and without a body. It is never available.

@@ -31,6 +31,7 @@ macro_rules! __warning {
 }
 
 /// Expands to a constant expression that tells whether a type is a future, a stream, or a `Result` with a stream.
+/// Only the files that `rpcnet-gen` 0.2.5 has written use it.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __is_asynchronous {

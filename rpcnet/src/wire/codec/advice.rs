@@ -26,8 +26,9 @@ variants! {
         "the error `{Self}` cannot be sent",
         "not `Serialize + Deserialize`",
         "write `#[derive(serde::Serialize, serde::Deserialize)]`, with `#[serde(skip)]` on variants that no caller \
-         matches on, because they arrive as a failed call; or name a type to send instead, such as \
-         `#[rpcnet::service(error = rpcnet::HandlerError)]`";
+         matches on, because they arrive as a failed call; or name a type to send instead with \
+         `#[rpcnet::service(error = MyError)]`, which can be `rpcnet::HandlerError` unless the client must implement \
+         the trait";
 
     /// The variant for arguments that look like the context of a call, which other frameworks pass as an argument.
     ContextArgument:

@@ -101,3 +101,23 @@ async fn body_copies_a_changed_argument_back() {
         assert_eq!(id, 2);
     }
 }
+
+#[rpcnet::service(implement)]
+trait Limits {
+    #[rpc(on_client)]
+    const VERSION: u8 = 1;
+    #[rpc(on_client = 2)]
+    const BATCH: u8 = 1;
+    #[rpc(on_client = "remote")]
+    const PLACE: &'static str;
+
+    async fn used(&self) -> StoreResult<u8>;
+}
+
+#[test]
+fn clients_have_the_named_value_of_a_constant() {
+    fn constants<L: Limits>() -> (u8, u8, &'static str) {
+        (L::VERSION, L::BATCH, L::PLACE)
+    }
+    assert_eq!([constants::<LimitsClient>(), constants::<Remote<InProcess>>()], [(1, 2, "remote"); 2]);
+}

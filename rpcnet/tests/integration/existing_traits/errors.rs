@@ -3,7 +3,7 @@
 use std::{error::Error, io};
 
 use async_trait::async_trait;
-use rpcnet::{ErrorClass, Executed, HandlerError, RpcError, prelude::*};
+use rpcnet::{ErrorClass, Executed, HandlerError, RpcError, Service, interceptors::SendErrorTexts, prelude::*};
 
 use super::{StoreError, StoreResult, wrong_server};
 
@@ -193,4 +193,32 @@ async fn error_that_the_implementation_chooses_arrives_as_the_named_type() {
     assert!(matches!(remote.reopen().await, Err(FileError::NotFound)));
     let client = ParameterClient::new(InProcess::new(ParameterServer::new(())));
     assert!(matches!(Parameter::remove(&client).await, Err(FileError::NotFound)));
+}
+
+#[rpcnet::service]
+#[async_trait]
+trait Texts: Sync {
+    async fn check(&self) -> Result<(), String> {
+        Err("the slot is taken".into())
+    }
+}
+
+impl Texts for () {}
+
+#[tokio::test]
+async fn string_holds_the_error_of_the_handler_or_of_the_call() {
+    let remote = TextsClient::new(InProcess::new(TextsServer::new(())));
+    assert_eq!(Texts::check(&remote).await, Err("the slot is taken".into()));
+    let broken = TextsClient::new(wrong_server());
+    let failure = broken.check().await.expect_err("no such method").to_string();
+    assert_eq!(Texts::check(&broken).await, Err(failure));
+}
+
+#[tokio::test]
+async fn string_of_a_failed_call_leaves_a_server_only_on_request() {
+    let middle = || TextsServer::new(TextsClient::new(wrong_server()));
+    let hidden = Texts::check(&TextsClient::new(InProcess::new(middle()))).await;
+    assert_eq!(hidden, Err("a call of the handler failed: see the log of the server".into()));
+    let trusting = TextsClient::new(InProcess::new(middle().with_interceptor(SendErrorTexts)));
+    assert!(Texts::check(&trusting).await.is_err_and(|text| text.contains("Texts.check")));
 }

@@ -17,6 +17,7 @@ trait Store: Send + Sync {
         Ok("default".into())
     }
 
+    #[rpc(on_client)]
     fn kind(&self) -> &'static str {
         "default"
     }
@@ -30,6 +31,8 @@ trait Store: Send + Sync {
     async fn absent_plain(&self) -> u8;
     #[cfg(false)]
     fn absent_local(&self);
+    #[cfg(false)]
+    fn absent_default(&self) {}
 }
 
 struct Table;
@@ -78,11 +81,11 @@ async fn skipped_method_is_unreachable_and_fails_at_the_caller() {
     assert_eq!((error.executed(), error.method()), (Executed::No, Some("Store.add")));
 }
 
-/// The client does not implement this trait, because `String` does not convert from `RpcError`.
+/// The client does not implement this trait, because `u8` does not convert from `RpcError`.
 #[rpcnet::service]
 #[async_trait]
 trait Counter {
-    async fn count(&self) -> Result<u8, String> {
+    async fn count(&self) -> Result<u8, u8> {
         Ok(1)
     }
 }
