@@ -111,13 +111,13 @@ export class MemoryPeer {
     SERVER_SIDE,
   );
 
-  /** Returns a peer with these features, whose `client` is connected. */
-  static async start(features, options = {}) {
+  /** Returns a peer with these features, whose `client` is connected. `schemas` are the last bytes of its hello. */
+  static async start(features, options = {}, schemas = []) {
     const peer = new MemoryPeer();
     const platform = { open: () => peer.#connect(), openDelayMax: 0, defer: peer.#defer, nextTurn: peer.#defer };
     peer.client = closeLater(Client.create("ws://memory", platform, options));
     peer.client.connect();
-    await peer.#answer(features);
+    await peer.#answer(features, schemas);
     return peer;
   }
 
@@ -137,10 +137,10 @@ export class MemoryPeer {
     return this.#socket;
   }
 
-  async #answer(features) {
+  async #answer(features, schemas = []) {
     this.control = await this.accept(Kind.control);
     this.clientFeatures = await this.control.readFeatures();
-    this.control.write(Frame.hello, hello(features));
+    this.control.write(Frame.hello, [...hello(features), ...schemas]);
     this.lane = await this.accept(Kind.lane);
   }
 

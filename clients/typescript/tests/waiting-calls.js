@@ -2,9 +2,9 @@
 
 import { codec, Method } from "rpcnet";
 
-import { Feature, Frame, Kind, MemoryPeer } from "./memory-peer.js";
+import { Feature, Frame, Kind, MemoryPeer, uint } from "./memory-peer.js";
 import { pack } from "./node_modules/rpcnet/dist/codec/msgpack.js";
-import { ensure, equal, pattern, range } from "./support.js";
+import { ensure, equal, fails, pattern, range } from "./support.js";
 
 const LIMITING = Feature.credit | Feature.limitedRequests;
 const MIB = 1 << 20;
@@ -59,4 +59,14 @@ export async function a_call_sends_its_arguments_as_they_were_at_its_start() {
     });
     for (const message of expected) equal(await nextMessage(peer, message.length), message);
   }
+}
+
+export async function a_call_waits_for_a_slow_comparison_until_its_deadline() {
+  const schema = { service: 1n, fingerprint: 2n, description: { name: "Test" } };
+  const [node, count, otherFingerprint] = [uint(0, 8), uint(1, 2), uint(3, 8)];
+  const peer = await MemoryPeer.start(0, {}, [...node, ...count, ...uint(schema.service, 8), ...otherFingerprint]);
+  await fails(peer.client.call(method(1n, { schema }), {}, { timeout: 100 }), "deadlineExceeded", "no");
+  await peer.lane.read(Frame.request);
+  await peer.settled();
+  ensure(!peer.lane.hasUnread, "only the comparison is sent");
 }

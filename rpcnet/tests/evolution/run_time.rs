@@ -3,7 +3,11 @@
 use std::{
     error::Error,
     fmt::{self, Debug},
-    sync::{Arc, LazyLock, Mutex, mpsc},
+    sync::{
+        Arc, LazyLock, Mutex,
+        atomic::{AtomicU32, Ordering},
+        mpsc,
+    },
     time::Duration,
 };
 
@@ -139,19 +143,31 @@ async fn all_calls_wait_for_the_first_version_comparison() -> Result<(), Box<dyn
 }
 
 #[test]
-fn calls_are_sent_if_the_version_comparison_takes_too_long() -> Result<(), Box<dyn Error>> {
+fn calls_wait_for_a_slow_version_comparison_until_their_deadline() -> Result<(), Box<dyn Error>> {
     let new_runtime = || tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
     let (application, callers) = (new_runtime()?, new_runtime()?);
     let config = ServerConfig::development().with_io_threads(1).build()?;
     let server = application.block_on(Server::builder(config).service(separate::new::ShopServer::new(())).start())?;
-    // The only thread that could compare the versions is busy until the client sends the call without a check.
-    let (sent, is_sent) = mpsc::channel();
-    application.spawn(async move { is_sent.recv() });
-    let note = move |_: &mut Call| sent.send(()).map_err(|_| RpcError::application("sent twice"));
+    // The only thread that could compare the versions is busy until the first call has ended.
+    let (release, is_released) = mpsc::channel();
+    let (started, has_started) = mpsc::channel();
+    application.spawn(async move { started.send(()).map(|()| is_released.recv()) });
+    has_started.recv()?;
+    let sent = Arc::new(AtomicU32::new(0));
+    let counter = Arc::clone(&sent);
+    let count = move |_: &mut Call| {
+        counter.fetch_add(1, Ordering::Relaxed);
+        Ok::<_, RpcError>(())
+    };
     callers.block_on(async {
-        let channel = connect(&server).await?.with_attempt_interceptor(note);
-        let client = separate::old::ShopClient::new(channel).with_timeout(Duration::from_secs(10));
-        client.order(separate::old::Order::default()).await?;
+        let client = separate::old::ShopClient::new(connect(&server).await?.with_attempt_interceptor(count));
+        let hurried = client.clone().with_timeout(Duration::from_millis(100));
+        let error = hurried.order(separate::old::Order::default()).await.expect_err("no comparison yet");
+        let outcome = error.rpc_error().map(|error| (error.kind(), error.executed()));
+        assert_eq!(outcome, Some((ErrorKind::DeadlineExceeded, Executed::No)), "{error}");
+        release.send(())?;
+        refusal(client.order(separate::old::Order::default()).await);
+        assert_eq!(sent.load(Ordering::Relaxed), 0);
         Ok(())
     })
 }

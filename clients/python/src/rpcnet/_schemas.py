@@ -4,18 +4,17 @@ import asyncio
 import contextvars
 import json
 import logging
-from time import monotonic
 
 from ._attempts import unary_attempt
 from ._call import Call, Method, Options, Schema
-from ._connection import Comparison, Connection
+from ._connection import Comparison, Connection, before_deadline
 from ._errors import ErrorKind, Executed, RpcError, printable
 from ._messages import pack
 from .codec import BOOL, OPAQUE, STR, Field, Fields
 
 log = logging.getLogger("rpcnet")
-# The time limit for a comparison. Calls wait at most this long, or half of their time.
-_TIMEOUT = 1.0
+# The time limit for a comparison. It is so long that waiting calls reach their own deadlines first.
+_TIMEOUT = 3600.0
 _METHOD = Fields(Field("name", "name", STR), Field("text", "differences", STR), Field("refused", "refused", BOOL))
 _COMPARE = Method[object]("rpcnet.Schema.compare", 0x458BD2F9D710F315, Fields(), OPAQUE, OPAQUE, timeout=_TIMEOUT)
 _logged: set[tuple[int, int]] = set()
@@ -23,7 +22,7 @@ _LOGGED_MAX = 16
 
 
 async def check(connection: Connection, call: Call, schema: Schema) -> None:
-    """Raises an error if the call would lose data. If the comparison fails or is slow, the call proceeds."""
+    """Raises an error if the call would lose data. If the comparison fails, the call proceeds."""
     comparison = connection.comparisons.setdefault(schema.fingerprint, Comparison())
     if comparison.refused is None:
         comparison.calls += 1
@@ -33,7 +32,7 @@ async def check(connection: Connection, call: Call, schema: Schema) -> None:
             comparing = _compare(connection, schema, comparison)
             comparison.task = asyncio.create_task(comparing, context=contextvars.Context())
         if comparison.task and not comparison.has_failed:
-            await asyncio.wait([comparison.task], timeout=min(_TIMEOUT, (call.start_deadline - monotonic()) / 2))
+            await before_deadline(call, asyncio.wait([comparison.task]), "the server has not compared the versions")
     if reason := (comparison.refused or {}).get(call.method.name):
         message = f"the server has an incompatible version of {call.method.name}: {reason}"
         raise RpcError(ErrorKind.UNKNOWN_METHOD, Executed.NO, message)

@@ -18,8 +18,8 @@ const enum State {
 }
 
 const enum Max {
-  /** The time limit for a comparison. Calls wait at most this long, or half of their time. */
-  time = 1000,
+  /** The time limit for a comparison. It is so long that waiting calls reach their own deadlines first. */
+  time = 3_600_000,
   reasonLength = 500,
 }
 const INCOMPATIBLE = struct<Incompatible>([
@@ -35,7 +35,7 @@ const COMPARE = new Method({
   error: opaque,
 });
 
-/** The comparison of one schema on one connection. If it fails or is slow, calls proceed. */
+/** The comparison of one schema on one connection. If it fails, calls proceed. */
 export class Comparison {
   #state: State = State.new;
   #calls = 0;
@@ -56,9 +56,7 @@ export class Comparison {
     // After a failure, the second, fourth, eighth call and so on try again, and do not wait.
     const isDue = this.#state === State.failed && Number.isInteger(Math.log2(this.#calls));
     if (isDue || this.#state === State.new) void this.#compare();
-    if (this.#state === State.first) {
-      await attempt.wait(this.#waiters, Math.min(Max.time, (call.expiry - performance.now()) / 2));
-    }
+    if (this.#state === State.first) await attempt.wait(this.#waiters);
     const reason = this.#refused.get(call.method.definition.name);
     if (reason === undefined) return;
     throw new RpcError("unknownMethod", "no", `the server has an incompatible version: ${reason}`);

@@ -97,7 +97,7 @@ impl Connection {
                 drop(permit);
                 call.timeline.enter(Phase::Connection);
                 let waited = self.compared(comparison, call.method_id, call.start_deadline);
-                if let Some(reason) = waited.await {
+                if let Some(reason) = waited.await? {
                     return Err(refusal_error(reason));
                 }
                 self.acquire_stream(call.start_deadline).await?

@@ -55,7 +55,7 @@ impl Connection {
                 drop(permit);
                 call.timeline.enter(Phase::Connection);
                 // This future is boxed, because few calls wait for a comparison, and it is large.
-                if let Some(reason) = Box::pin(self.compared(comparison, call.method_id, call.deadline)).await {
+                if let Some(reason) = Box::pin(self.compared(comparison, call.method_id, call.deadline)).await? {
                     return Ok(refused(reason));
                 }
                 let permit = Box::pin(self.acquire(call)).await?;
