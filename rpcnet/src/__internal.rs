@@ -58,13 +58,15 @@ pub mod encoding {
     use serde::{Serialize, de::DeserializeOwned};
 
     #[cfg(feature = "reflection")]
-    pub use crate::reflection::internal::schema_lock;
+    pub use crate::reflection::internal::{read_lock, schema_lock};
     #[cfg(feature = "json")]
     pub use crate::wire::{NOT_REPRESENTABLE, decode_json};
     use crate::{
         RpcError,
         wire::{self, Encoding},
     };
+    #[cfg(feature = "reflection")]
+    pub use rpcnet_schema::{Changes, Revision};
 
     /// Returns the id of the method with this full name.
     pub fn method_id(name: &str) -> u64 {

@@ -241,36 +241,30 @@ async fn field_that_is_never_written_is_logged_once() {
     #[derive(serde::Serialize, serde::Deserialize)]
     struct User {
         #[serde(skip_serializing)]
+        #[expect(dead_code, reason = "the type is only described")]
         second_factor: Option<String>,
     }
     #[rpcnet::service]
     trait Users {
-        async fn add(&self, user: User) -> bool {
-            user.second_factor.is_some()
+        async fn find(&self) -> User {
+            User { second_factor: None }
         }
     }
     #[rpcnet::service]
     trait Guests {
-        async fn invite(&self, _user: User) {}
+        async fn host(&self) -> User {
+            User { second_factor: None }
+        }
     }
     impl Users for () {}
     impl Guests for () {}
 
     let warnings = Warnings::of_all_tests();
-    let logged = async |text| {
-        let appears = async {
-            while !warnings.contain(text) {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-        };
-        tokio::time::timeout(Duration::from_secs(60), appears).await.expect("a warning");
-    };
     const WARNING: &str = "in `Users`, `User.second_factor` is never written";
     let users = || rpcnet::Server::builder(development().build().expect("valid")).service(UsersServer::new(()));
     let _first = users().start().await.expect("a free port");
-    logged(WARNING).await;
     let _second = users().service(GuestsServer::new(())).start().await.expect("a free port");
-    logged("in `Guests`, `User.second_factor`").await;
+    assert!(warnings.contain("in `Guests`, `User.second_factor`"));
     assert_eq!(warnings.count(WARNING), 1);
 }
 

@@ -84,19 +84,10 @@ impl Gen {
 }
 
 impl Job {
-    /// Writes or checks the module.
-    async fn run(&self, kind: Kind<'_>) -> Result<ExitCode, Box<dyn Error>> {
-        let services = self.services().await?;
-        print_warnings(services.iter().flat_map(ServiceDescription::warnings))?;
-        self.finish(kind, services)
-    }
-
-    async fn services(&self) -> Result<Vec<ServiceDescription>, Box<dyn Error>> {
-        Ok(select(self.input.read_documented(&self.options).await?, &self.services)?)
-    }
-
     /// Writes or checks the file.
-    fn finish(&self, kind: Kind<'_>, services: Vec<ServiceDescription>) -> Result<ExitCode, Box<dyn Error>> {
+    async fn run(&self, kind: Kind<'_>) -> Result<ExitCode, Box<dyn Error>> {
+        let services = select(self.input.read_documented(&self.options).await?, &self.services)?;
+        print_warnings(services.iter().flat_map(ServiceDescription::warnings))?;
         let (file, warning) = kind.generate(services, &self.output)?;
         let mut stdout = io::stdout();
         let path = printable(&self.output.to_string_lossy());

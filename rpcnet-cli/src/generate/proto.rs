@@ -23,7 +23,7 @@ pub(super) struct ProtoFile {
 
 impl ProtoFile {
     pub(super) async fn run(self) -> Result<ExitCode, Box<dyn Error>> {
-        self.job.finish(Kind::Proto { package: self.package.as_deref() }, self.job.services().await?)
+        self.job.run(Kind::Proto { package: self.package.as_deref() }).await
     }
 }
 

@@ -5,7 +5,10 @@ mod usage;
 
 use std::{error::Error, fmt, fs, path::PathBuf};
 
-use rpcnet::{__internal::encoding::schema_lock, reflection::ServiceDescription};
+use rpcnet::{
+    __internal::encoding::{Changes, Revision, schema_lock},
+    reflection::ServiceDescription,
+};
 use serde::Serialize;
 use similar::TextDiff;
 
@@ -27,7 +30,7 @@ enum Command {
     Lock(Lock),
     /// Find changes that break clients of an earlier version
     ///
-    /// Exits with 1 if there are any.
+    /// Exits with 1 if there are any, or changes whose effect is unknown.
     Check(Versions),
     /// Print the differences between two versions, including compatible ones
     Diff(Versions),
@@ -85,7 +88,7 @@ struct Differences {
 }
 
 impl Schema {
-    /// Runs the command. Returns `false` if it has found breaking changes.
+    /// Runs the command. Returns `false` if it has found breaking or uncertain changes.
     pub(crate) async fn run(self, format: Format) -> Result<bool, Box<dyn Error>> {
         match self.command {
             Command::Lock(lock) => output::print(format, &lock.run().await?)?,
@@ -95,12 +98,12 @@ impl Schema {
                 output::print(format, &Differences::between(&old, &new))?;
             }
             Command::Check(versions) => {
-                let (old, new) = versions.read().await?;
-                let breaking_changes = breaking_changes(&old, &new);
-                let is_compatible = breaking_changes.is_empty();
-                let uncertain_changes = uncertain_changes(&old, &new);
-                output::print_warnings(new.iter().flat_map(ServiceDescription::warnings))?;
-                output::print(format, &BreakingChanges { breaking_changes, uncertain_changes })?;
+                let old = versions.against.read_revised(&versions.options).await?;
+                let new = versions.source.read(&versions.options).await?;
+                let Changes { breaking, uncertain, warnings, .. } = changes(&old, &new);
+                let is_compatible = breaking.is_empty() && uncertain.is_empty();
+                output::print_warnings(new.iter().flat_map(ServiceDescription::warnings).chain(warnings))?;
+                output::print(format, &BreakingChanges { breaking_changes: breaking, uncertain_changes: uncertain })?;
                 return Ok(is_compatible);
             }
         }
@@ -130,19 +133,20 @@ impl Versions {
     }
 }
 
-fn breaking_changes(earlier: &[ServiceDescription], current: &[ServiceDescription]) -> Vec<String> {
-    let changes = earlier.iter().flat_map(|old| match current.iter().find(|new| new.name == old.name) {
-        Some(new) => old.breaking_changes(new).into_iter().map(|change| format!("{}: {change}", old.name)).collect(),
-        None => vec![format!("{}: the service was removed", old.name)],
-    });
-    changes.collect()
-}
-
-fn uncertain_changes(earlier: &[ServiceDescription], current: &[ServiceDescription]) -> Vec<String> {
-    let versions = earlier.iter().filter_map(|old| Some((old, current.iter().find(|new| new.name == old.name)?)));
-    let changes =
-        versions.flat_map(|(old, new)| old.visible_uncertain_changes(new).into_iter().map(move |change| (old, change)));
-    changes.map(|(old, change)| format!("{}: {change}", old.name)).collect()
+/// Returns the changes of all services, each after the name of its service.
+fn changes(earlier: &[(ServiceDescription, Revision)], current: &[ServiceDescription]) -> Changes {
+    let mut all = Changes::default();
+    for (old, revision) in earlier {
+        let changes = match current.iter().find(|new| new.name == old.name) {
+            Some(new) => old.changes(*revision, new),
+            None => Changes { breaking: vec!["the service was removed".to_owned()], ..Changes::default() },
+        };
+        let named = |change| format!("{}: {change}", old.name);
+        all.breaking.extend(changes.breaking.into_iter().map(named));
+        all.uncertain.extend(changes.uncertain.into_iter().map(named));
+        all.warnings.extend(changes.warnings.into_iter().map(named));
+    }
+    all
 }
 
 impl Differences {

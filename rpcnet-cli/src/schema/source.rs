@@ -3,7 +3,10 @@
 use std::{convert::Infallible, error::Error, io, path::Path, process, str::FromStr};
 
 use rpcnet::{
-    __internal::input::{read_text, text_of},
+    __internal::{
+        encoding::{Revision, read_lock},
+        input::{read_text, text_of},
+    },
     reflection::ServiceDescription,
 };
 
@@ -39,10 +42,21 @@ impl FromStr for Source {
     }
 }
 
+/// Services, each with the revision of its description.
+pub(super) type Revised = Vec<(ServiceDescription, Revision)>;
+
 impl Source {
     /// Returns the services, sorted by name and with only the parts that affect compatibility.
     pub(super) async fn read(&self, options: &ConnectionOptions) -> Result<Vec<ServiceDescription>, Box<dyn Error>> {
         Ok(normalized(&self.read_documented(options).await?, for_comparison))
+    }
+
+    /// Returns the services of [`read`](Self::read), each with the revision of its description.
+    pub(super) async fn read_revised(&self, options: &ConnectionOptions) -> Result<Revised, Box<dyn Error>> {
+        let services = self.load(options).await?.into_iter();
+        let mut services = Vec::from_iter(services.map(|(service, revision)| (for_comparison(&service), revision)));
+        services.sort_by(|(left, _), (right, _)| left.name.cmp(&right.name));
+        Ok(services)
     }
 
     /// Returns the services as the source describes them.
@@ -50,15 +64,22 @@ impl Source {
         &self,
         options: &ConnectionOptions,
     ) -> Result<Vec<ServiceDescription>, Box<dyn Error>> {
+        Ok(self.load(options).await?.into_iter().map(|(service, _)| service).collect())
+    }
+
+    async fn load(&self, options: &ConnectionOptions) -> Result<Revised, Box<dyn Error>> {
         match self {
-            Self::Server(target) => application_services(&options.connect(target).await?).await,
+            Self::Server(target) => {
+                let services = application_services(&options.connect(target).await?).await?;
+                Ok(services.into_iter().map(|service| (service, Revision::Current)).collect())
+            }
             Self::File(path) => Ok(of_file(Path::new(path))?),
             Self::Git(object) => Ok(parse(object, &git_show(object)?)?),
         }
     }
 }
 
-pub(super) fn of_file(path: &Path) -> Result<Vec<ServiceDescription>, String> {
+pub(super) fn of_file(path: &Path) -> Result<Revised, String> {
     let name = path.display().to_string();
     let text = read_text(path).map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => {
@@ -69,8 +90,8 @@ pub(super) fn of_file(path: &Path) -> Result<Vec<ServiceDescription>, String> {
     parse(&name, &text)
 }
 
-fn parse(name: &str, text: &str) -> Result<Vec<ServiceDescription>, String> {
-    serde_json::from_str(text).map_err(|error| format!("`{name}` is not a schema lock file: {error}"))
+fn parse(name: &str, text: &str) -> Result<Revised, String> {
+    read_lock(text).map_err(|error| format!("`{name}` is not a schema lock file: {error}"))
 }
 
 /// Returns the services of a server as a lock file contains them.

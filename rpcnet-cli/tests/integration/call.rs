@@ -245,7 +245,7 @@ struct Job {
     computed: u8,
 }
 
-#[rpcnet::service]
+#[rpcnet::service(accept_loss = "job.computed")]
 trait Jobs {
     async fn echo(&self, job: Job) -> Result<Job, String>;
 }

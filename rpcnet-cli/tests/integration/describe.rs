@@ -137,13 +137,14 @@ async fn warns_about_types_that_are_not_described() -> TestResult {
 #[derive(Serialize, Deserialize)]
 struct User {
     #[serde(skip_serializing)]
+    #[expect(dead_code, reason = "the type is only described")]
     second_factor: Option<String>,
 }
 
 #[rpcnet::service]
 trait Users {
-    async fn add(&self, user: User) -> bool {
-        user.second_factor.is_some()
+    async fn find(&self) -> User {
+        User { second_factor: None }
     }
 }
 
@@ -154,5 +155,5 @@ async fn warns_about_fields_that_are_never_written() -> TestResult {
     let server = Server::builder(ServerConfig::development().build()?).reflection().service(UsersServer::new(()));
     let server = server.start().await?;
     let warning = "warning: in `Users`, `User.second_factor` is never written";
-    check(&["describe", &server.local_addr().to_string(), "Users.add"], 0, warning)
+    check(&["describe", &server.local_addr().to_string(), "Users.find"], 0, warning)
 }

@@ -56,7 +56,7 @@ async fn finds_changes_that_break_clients() -> TestResult {
     check(&["schema", "check", &new, "--against", file, "--format", "text"], 1, change)?;
     check(&["schema", "check", &new, "--against", &old, "--format", "text"], 1, change)?;
     let ignored = r#"{"breaking_changes":[],"uncertain_changes":["Greeting: `greet.language` is sent, but"#;
-    check(&["schema", "check", file, "--against", &new], 0, ignored)?;
+    check(&["schema", "check", file, "--against", &new], 1, ignored)?;
 
     check(&["schema", "diff", &old, "--against", file, "--format", "text"], 0, "no differences\n")?;
     let diff = "

@@ -58,7 +58,7 @@ enum Traced {
     Unknown,
 }
 
-#[rpcnet::service(name = "shop.Orders")]
+#[rpcnet::service(name = "shop.Orders", accept_loss = "OneWay.password")]
 trait Mirror {
     async fn echo(&self, value: Everything) -> Result<Everything, Never>;
     async fn traced(&self) -> Result<Vec<Traced>, Never>;

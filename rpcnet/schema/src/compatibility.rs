@@ -13,15 +13,19 @@ mod meaning;
 mod merged;
 mod values;
 mod variants;
+mod write_back;
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     ptr,
 };
 
-use self::earlier::is_mistake;
+pub use self::earlier::{Changes, Revision};
+use self::{earlier::is_mistake, write_back::NewFields};
 use crate::{
-    EnumRepresentation, Field, Fields, MethodDescription, ServiceDescription, Type, TypeDefinition, names::printable,
+    EnumRepresentation, Field, Fields, MethodDescription, ServiceDescription, Type, TypeDefinition,
+    names::{printable, short_name},
+    warnings::is_nameless,
 };
 
 /// An incompatibility between a client's and a server's version of a service.
@@ -54,8 +58,10 @@ impl ServiceDescription {
     /// Methods, optional arguments and fields can be added, and types can be renamed. If an optional field is removed
     /// and another one with the same structure is added, this counts as a breaking change: the field may have been
     /// renamed, and its value would be lost. Adding a field is also a breaking change if the receiver refuses unknown
-    /// fields because of `#[serde(deny_unknown_fields)]`. [`uncertain_changes`](Self::uncertain_changes) returns the
-    /// changes whose effect is unknown. After 100 changes, the list ends with a note that there are more.
+    /// fields because of `#[serde(deny_unknown_fields)]`, or if clients receive its type and send it back, which resets
+    /// the field. So is a field of a request that becomes required, because clients in other languages may omit it.
+    /// [`uncertain_changes`](Self::uncertain_changes) returns the changes whose effect is unknown. After 100 changes,
+    /// the list ends with a note that there are more.
     ///
     /// ```
     /// # fn main() -> Result<(), serde_json::Error> {
@@ -90,7 +96,8 @@ impl ServiceDescription {
     }
 
     /// Returns the [uncertain changes](Self::uncertain_changes) that the descriptions show. Leaves out the parts that
-    /// are equally undescribed in both versions, which [`warnings`](Self::warnings) lists.
+    /// are equally undescribed in both versions, which [`warnings`](Self::warnings) lists, and the undescribed types
+    /// that `new` describes.
     pub fn visible_uncertain_changes(&self, new: &Self) -> Vec<String> {
         self.differences_within(usize::MAX, Doubts::Visible, new).into_uncertain()
     }
@@ -125,6 +132,7 @@ impl ServiceDescription {
                 }
             }
         }
+        found.add_write_backs();
         found
     }
 
@@ -188,6 +196,7 @@ struct Findings {
     /// The changes whose effect is unknown. Each is listed for the first method that has it.
     uncertain: Vec<String>,
     doubts: Doubts,
+    new_fields: NewFields,
     /// Whether one version has a member or a name that the other lacks, even if that is compatible.
     has_changed: bool,
     /// The number of differences, including those beyond [`DIFFERENCES_MAX`].
@@ -223,13 +232,13 @@ impl Findings {
         self.budget > 0
     }
 
-    /// Adds a difference. The client gets `summary`, or `description` if there is no summary. A summary is necessary if
-    /// the description contains names that the client may not know.
     /// Chooses between the words for a change, and those for two peers, of which either may be the newer one.
     fn worded(&self, change: &'static str, between_peers: &'static str) -> &'static str {
         if self.doubts == Doubts::Ignored { between_peers } else { change }
     }
 
+    /// Adds a difference. The client gets `summary`, or `description` if there is no summary. A summary is necessary if
+    /// the description contains names that the client may not know.
     fn add(&mut self, method: &str, effect: Effect, description: String, summary: Option<String>) {
         // The length counts towards the budget, because a hostile peer can send long names.
         self.spend(description.len());
@@ -347,8 +356,22 @@ impl<'a, 'f> Comparison<'a, 'f> {
         }
     }
 
+    /// Returns whether the new version describes a type that the old one leaves undescribed, as it does after the type
+    /// has derived `JsonSchema`.
+    fn is_revealed(&self, writer: &Type, reader: &Type) -> bool {
+        let (old, new) = (self.known(writer, reader), self.known(reader, writer));
+        let Type::Opaque { name, .. } = self.known(self.writer, self.reader).resolve(old) else { return false };
+        let has_name = |other: &str| short_name(other).split('<').next() == name.split('<').next();
+        let is_same_type =
+            is_nameless(name) || matches!(new, Type::Named(other) | Type::Text(other) if has_name(other));
+        is_same_type && !self.known(self.reader, self.writer).is_opaque(new)
+    }
+
     /// Adds enums of which at least one hides variants. Equal ones can still contain a type that has changed.
     fn opaque_enums(&mut self, writer: &'a TypeDefinition, reader: &'a TypeDefinition, place: &str) {
+        if self.found.doubts == Doubts::Visible && !self.known(reader, writer).is_opaque() {
+            return;
+        }
         if self.found.doubts != Doubts::Visible || writer != reader {
             return self.cannot_judge(place);
         }
@@ -409,6 +432,9 @@ impl<'a, 'f> Comparison<'a, 'f> {
 
     fn types_within_limits(&mut self, writer: &'a Type, reader: &'a Type, place: &str) {
         self.meanings(writer, reader, place);
+        if self.found.doubts == Doubts::Visible && self.is_revealed(writer, reader) {
+            return;
+        }
         if self.listed_integers(writer, reader, place) {
             return;
         }
@@ -495,6 +521,10 @@ impl<'a, 'f> Comparison<'a, 'f> {
         }
         if let (Fields::Newtype(writer), Fields::Newtype(reader)) = (writer, reader) {
             return self.types(writer, reader, place);
+        }
+        // The new version may describe the fields that the old one hides.
+        if self.found.doubts == Doubts::Visible && *self.known(writer, reader) == Fields::Opaque {
+            return;
         }
         // A variant that contains a struct or a tuple has the same encoding as one with their fields.
         match (Inlined::of(self.writer, writer), Inlined::of(self.reader, reader)) {

@@ -26,7 +26,7 @@ pub mod walk;
 mod warnings;
 
 #[doc(hidden)]
-pub use compatibility::{Difference, Effect};
+pub use compatibility::{Changes, Difference, Effect, Revision};
 pub use description::{
     Definitions, EnumRepresentation, Field, Fields, MethodDescription, OTHER_VARIANTS, Primitive, ServiceDescription,
     Type, TypeDefinition, Variant,

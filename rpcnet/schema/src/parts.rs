@@ -24,8 +24,19 @@ impl ServiceDescription {
 impl MethodDescription {
     /// Returns the types of the arguments, the streamed requests, the response and the error, in this order.
     pub fn parts(&self) -> impl Iterator<Item = &Type> {
-        let arguments = self.arguments.iter().map(|argument| &argument.ty);
-        arguments.chain(&self.requests).chain([&self.response, &self.error])
+        self.request_parts().chain([&self.response, &self.error])
+    }
+
+    /// Returns the types of the arguments and of the streamed requests.
+    pub(crate) fn request_parts(&self) -> impl Iterator<Item = &Type> {
+        self.arguments.iter().map(|argument| &argument.ty).chain(&self.requests)
+    }
+
+    /// Returns the name of each of the [parts](Self::parts) in messages.
+    pub(crate) fn part_names(&self) -> impl Iterator<Item = String> {
+        let arguments = self.arguments.iter().map(|argument| argument.name.as_str());
+        let parts = arguments.chain(self.requests.as_ref().map(|_| "requests")).chain(["response", "error"]);
+        parts.map(|part| format!("{}.{part}", self.name))
     }
 
     fn parts_mut(&mut self) -> impl Iterator<Item = &mut Type> {
@@ -64,6 +75,15 @@ impl Fields {
 
     pub(crate) fn named_mut(&mut self) -> &mut [Field] {
         if let Self::Named(fields) = self { fields } else { &mut [] }
+    }
+
+    /// Returns the name of a [part](Self::parts) in messages. `owner` names the struct or variant.
+    pub(crate) fn part_name(&self, owner: &str, index: usize) -> String {
+        match (self, self.named().get(index)) {
+            (_, Some(field)) => format!("{owner}.{}", field.name),
+            (Self::Newtype(_), None) => owner.to_owned(),
+            (_, None) => format!("{owner}.{index}"),
+        }
     }
 
     /// Returns the types of the fields.

@@ -46,8 +46,7 @@ const OTHERS: &[Known] = &[
     known("jiff", "Time", Some(Native::Time), "00:00:01.5"),
     known("jiff", "SignedDuration", Some(Native::IsoDuration), "PT1S"),
     known("jiff", "Span", None, "PT1S"),
-    known("jiff", "Zoned", None, ZONED),
-    known("jiff", "ZonedDateTime", None, ZONED),
+    known("jiff", "Zoned", None, "1970-01-01T00:00:00+00:00[UTC]"),
     Known { qualifier: IN_UTC, ..known("chrono", "DateTime", Some(Native::DateTime), "1970-01-01T00:00:00Z") },
     Known { qualifier: " (civil)", ..known("jiff", "DateTime", Some(Native::NaiveDateTime), "1970-01-01T00:00:00") },
     known("time", "OffsetDateTime", Some(Native::DateTime), "1970-01-01T00:00:00Z"),
@@ -57,9 +56,6 @@ const OTHERS: &[Known] = &[
     known("time", "Time", Some(Native::Time), "00:00:01.5"),
     known("time", "Duration", None, "1.000000000"),
 ];
-
-/// The sample of a time with a named zone, which is `Zoned` in jiff 0.2 and `ZonedDateTime` in jiff 1.
-const ZONED: &str = "1970-01-01T00:00:00+00:00[UTC]";
 
 /// The qualifier of a type that has the name of a known one, but not its format.
 const CUSTOM: &str = " (custom format)";
@@ -123,9 +119,11 @@ pub(crate) fn sample(ty: &Type) -> Option<&'static str> {
     find(ty).map(|known| known.sample)
 }
 
-/// Returns whether a type is jiff's time with a named zone.
+/// Returns whether a type is jiff's time with a named zone, which is `Zoned` in jiff 0.2 and `ZonedDateTime` in jiff 1.
+///
+/// The second name is no [`Known`] type, because stored lock files have other types of that name without a qualifier.
 pub(crate) fn is_zoned(ty: &Type) -> bool {
-    sample(ty) == Some(ZONED)
+    matches!(ty, Type::Text(name) if name == "Zoned" || name == "ZonedDateTime")
 }
 
 /// Returns whether a type that was written replaces a `String` of a JSON Schema.

@@ -14,35 +14,81 @@ impl ServiceDescription {
     /// `serde_json::Value` causes no warning, because it has no structure.
     pub fn warnings(&self) -> Vec<String> {
         let mut unknown = BTreeSet::new();
-        let mut unvisited: Vec<_> = self.roots().collect();
-        for (name, definition) in &self.types {
+        let mut unsampled = Vec::new();
+        for method in &self.methods {
+            for (place, ty) in method.part_names().zip(method.parts()) {
+                add_opaque_parts(ty, &place, &mut unknown);
+            }
+        }
+        for (name, definition) in self.types.iter().filter(|(name, _)| *name != RAW_VALUE) {
             if definition.data().contains(&&Fields::Opaque) {
                 let parts = if matches!(definition, TypeDefinition::Enum { .. }) { "variants" } else { "fields" };
                 unknown.insert(format!("the {parts} of `{}` are not described: {DERIVE}", printable(name)));
             }
-            unvisited.extend(definition.parts());
-        }
-        while let Some(ty) = unvisited.pop() {
-            match ty {
-                Type::Opaque { name, .. } if name == ANY_VALUE => {}
-                Type::Opaque { name, .. } => _ = unknown.insert(about_opaque(name)),
-                _ => unvisited.extend(ty.parts()),
+            for (owner, fields) in owners(name, definition) {
+                unsampled.extend(about_unsampled(&owner, fields));
+                for (index, ty) in fields.parts().into_iter().enumerate() {
+                    add_opaque_parts(ty, &fields.part_name(&owner, index), &mut unknown);
+                }
             }
         }
         let service = printable(&self.name);
-        let shared_names = self.types.keys().filter(|name| name.contains("::")).map(|name| about_shared_name(name));
+        let paths = self.types.keys().filter(|name| name.contains("::") && *name != RAW_VALUE);
+        let shared_names = paths.map(|name| about_shared_name(name));
         let unchecked = self.type_details.values().flat_map(|details| &details.unchecked);
-        let problems = shared_names.chain(unchecked.map(|part| about_unchecked(part))).chain(unknown);
+        let problems = shared_names.chain(unsampled).chain(unchecked.map(|part| about_unchecked(part))).chain(unknown);
         problems.map(|problem| format!("in `{service}`, {problem}")).collect()
     }
 
     /// Returns a sentence for each field or variant that serde only writes or only reads, as with `skip_serializing`,
-    /// so that it cannot cross a call. Parts with `#[serde(skip)]` are not listed, and lock files contain no losses.
+    /// so that it cannot cross a call. Parts with `#[serde(skip)]` or in the service's `accept_loss` are not listed,
+    /// and lock files contain no losses.
     pub fn losses(&self) -> Vec<String> {
         let service = printable(&self.name);
         let losses: BTreeSet<_> = self.type_details.values().flat_map(|details| &details.losses).collect();
         losses.into_iter().map(|loss| format!("in `{service}`, {}", printable(loss))).collect()
     }
+}
+
+/// Returns the struct or each variant, with its name in messages.
+fn owners<'a>(name: &str, definition: &'a TypeDefinition) -> Vec<(String, &'a Fields)> {
+    match definition {
+        TypeDefinition::Struct(fields) => vec![(name.to_owned(), fields)],
+        TypeDefinition::Enum { variants, .. } => {
+            variants.iter().map(|variant| (format!("{name}.{}", variant.name), &variant.fields)).collect()
+        }
+    }
+}
+
+/// Adds a sentence for each opaque part of `ty`, which is the type of the field or argument `place`.
+fn add_opaque_parts(ty: &Type, place: &str, sentences: &mut BTreeSet<String>) {
+    let mut unvisited = vec![ty];
+    while let Some(ty) = unvisited.pop() {
+        match ty {
+            Type::Opaque { name, .. } if name == ANY_VALUE => {}
+            Type::Opaque { name, .. } => _ = sentences.insert(about_opaque(name, place)),
+            Type::Named(name) if name == RAW_VALUE => _ = sentences.insert(about_raw_value(place)),
+            _ => unvisited.extend(ty.parts()),
+        }
+    }
+}
+
+/// Returns the sentence for a struct or variant whose later fields count as optional, because tracing has stopped at a
+/// field without a sample. That field is the last one that is known to be required.
+fn about_unsampled(owner: &str, fields: &Fields) -> Option<String> {
+    let fields = fields.named();
+    let uncertain = fields.iter().find(|field| field.uncertain && field.omitted)?;
+    let last_required = fields.iter().rfind(|field| !field.optional && !field.uncertain);
+    let part = last_required.map_or_else(|| owner.to_owned(), |field| format!("{owner}.{}", field.name));
+    Some(format!(
+        "`{}` accepts no sample value, so generated types have `{}` and the later fields as optional: {DERIVE}",
+        printable(&part),
+        printable(&uncertain.name)
+    ))
+}
+
+fn about_raw_value(place: &str) -> String {
+    format!("`{}` is a `RawValue`, which only JSON can carry: use `serde_json::Value` or `String`", printable(place))
 }
 
 /// A type has its full path as its name only if an earlier one has taken the short name.
@@ -63,14 +109,25 @@ fn about_unchecked(part: &str) -> String {
     )
 }
 
-fn about_opaque(name: &str) -> String {
-    if name == UNREACHED {
-        return format!("a nested type is not described: {DERIVE}");
+fn about_opaque(name: &str, place: &str) -> String {
+    if is_nameless(name) {
+        return format!("the type of `{}` is not described: {DERIVE}", printable(place));
     }
     let explained = Flaw::ALL.iter().find_map(|flaw| Some((name.strip_suffix(flaw.qualifier())?, flaw.remedy())));
     let (name, remedy) = explained.unwrap_or((name, DERIVE));
     format!("`{}` is not described: {remedy}", printable(name))
 }
+
+/// Returns whether the name of an opaque type is none that the user has written.
+pub(crate) fn is_nameless(name: &str) -> bool {
+    name == UNREACHED || name.contains(DESERIALIZE_WITH)
+}
+
+/// The type that serde derives for a field with `deserialize_with`.
+const DESERIALIZE_WITH: &str = "__DeserializeWith";
+
+/// The name that serde_json's `RawValue` gives itself.
+const RAW_VALUE: &str = "$serde_json::private::RawValue";
 
 const DERIVE: &str = "add `#[derive(schemars::JsonSchema)]` to the type and to the types that contain it, and enable \
     the feature `schemars` of rpcnet. If another crate defines the type, derive it for a copy of the definition, and \

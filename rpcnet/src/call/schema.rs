@@ -8,14 +8,14 @@
 
 use std::{
     fmt, panic, ptr,
-    sync::{
-        OnceLock,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Once, OnceLock},
 };
 
 use parking_lot::Mutex;
-use rpcnet_schema::{ServiceDescription, trace::Outline};
+use rpcnet_schema::{
+    ServiceDescription,
+    trace::{Completed, Outline},
+};
 
 use crate::{call::method_id, wire::SchemaVersion};
 
@@ -45,10 +45,11 @@ pub struct Schema {
     describe: fn() -> Outline,
     /// `None` if describing the service has failed.
     described: OnceLock<Option<Traced>>,
-    complete: OnceLock<ServiceDescription>,
+    complete: OnceLock<Completed>,
     /// The peers' versions that were already logged as different from this schema.
     logged: Mutex<Vec<(PeerRole, u64)>>,
-    are_losses_logged: AtomicBool,
+    #[cfg_attr(browser, allow(dead_code, reason = "a browser serves nothing"))]
+    log_of_losses: Once,
 }
 
 /// The result of tracing the types of a service.
@@ -74,7 +75,7 @@ impl Schema {
             described: OnceLock::new(),
             complete: OnceLock::new(),
             logged: Mutex::new(Vec::new()),
-            are_losses_logged: AtomicBool::new(false),
+            log_of_losses: Once::new(),
         }
     }
 
@@ -95,6 +96,10 @@ impl Schema {
 
     /// Returns the complete description, or `None` if the service cannot be described.
     pub(crate) fn complete(&self) -> Option<&ServiceDescription> {
+        self.completed().map(|completed| &completed.description)
+    }
+
+    fn completed(&self) -> Option<&Completed> {
         let outline = &self.traced()?.outline;
         Some(self.complete.get_or_init(|| outline.complete()))
     }
@@ -122,9 +127,30 @@ impl Schema {
         is_first
     }
 
-    /// Returns whether to log the losses of the service. They are logged once in a process.
-    pub(crate) fn is_first_to_log_losses(&self) -> bool {
-        !self.are_losses_logged.swap(true, Ordering::Relaxed)
+    /// Returns the text of the error if a field is lost in the service's clients, and the service does not accept that.
+    pub(crate) fn refusal(&self) -> Option<String> {
+        let refusals = &self.completed()?.refusals;
+        (!refusals.is_empty()).then(|| format!("values would be lost in calls: {}", refusals.join("; ")))
+    }
+
+    /// Checks that the service can be served. Logs the losses that do not prevent this, once in a process.
+    ///
+    /// # Errors
+    ///
+    /// Returns the [refusal](Self::refusal).
+    #[cfg(not(browser))]
+    pub(crate) fn check_losses(&self) -> Result<(), String> {
+        // The samples may make a type panic, which must not end a program that works.
+        if cfg!(panic = "abort") {
+            return Ok(());
+        }
+        if let Some(refusal) = self.refusal() {
+            return Err(refusal);
+        }
+        self.log_of_losses.call_once(|| {
+            self.complete().into_iter().flat_map(ServiceDescription::losses).for_each(|loss| tracing::warn!("{loss}"));
+        });
+        Ok(())
     }
 }
 

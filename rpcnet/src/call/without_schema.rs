@@ -3,6 +3,13 @@
 /// The schema of a service, of which there is none.
 pub enum Schema {}
 
+impl Schema {
+    #[cfg(not(browser))]
+    pub(crate) fn check_losses(&self) -> Result<(), String> {
+        match *self {}
+    }
+}
+
 /// Implemented by all types.
 pub trait Described {}
 

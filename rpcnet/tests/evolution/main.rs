@@ -25,6 +25,10 @@ enum Effect {
     Defaulted,
     /// The receiver ignores a value that it does not know.
     Ignored,
+    /// The calls work, but a value that the client receives and sends back loses a field.
+    Resets,
+    /// The call works in Rust, and fails if a caller in another language leaves out the value.
+    FailsIfOmitted,
     /// The call works, but the client may send it again after its connection was lost.
     MayRepeat,
     /// Only calls with certain values fail.
@@ -40,6 +44,8 @@ impl Effect {
             Self::Works => "works",
             Self::Defaulted => "default",
             Self::Ignored => "ignored",
+            Self::Resets => "resets",
+            Self::FailsIfOmitted => "fails if omitted",
             Self::MayRepeat => "may repeat",
             Self::MayFail => "may fail",
             Self::Refused => "refused",
@@ -48,7 +54,7 @@ impl Effect {
 
     /// Returns whether the schema comparison must report the change.
     fn is_breaking(self) -> bool {
-        matches!(self, Self::MayRepeat | Self::MayFail | Self::Refused)
+        matches!(self, Self::Resets | Self::FailsIfOmitted | Self::MayRepeat | Self::MayFail | Self::Refused)
     }
 }
 
@@ -80,9 +86,15 @@ async fn run<T: Serialize, E: Serialize>(
 #[track_caller]
 fn effect(expected: Effect, text: &str, result: &Result<String, RpcError>) -> Effect {
     let is_expected = match (expected, result) {
-        (Effect::Works | Effect::Defaulted | Effect::Ignored | Effect::MayRepeat, Ok(value)) => {
-            value.replace('\\', "").contains(text)
-        }
+        (
+            Effect::Works
+            | Effect::Defaulted
+            | Effect::Ignored
+            | Effect::Resets
+            | Effect::FailsIfOmitted
+            | Effect::MayRepeat,
+            Ok(value),
+        ) => value.replace('\\', "").contains(text),
         (Effect::Refused, Err(error)) => error.executed() == Executed::No && error.to_string().contains(text),
         (Effect::MayFail, Err(error)) => error.to_string().contains(text),
         _ => false,
@@ -211,6 +223,12 @@ async fn responses(old_client: &old::ShopClient, new_client: &new::ShopClient, r
     row!(rows, respond_with_more: "add a field of type `Option` to a response",
         old_client.respond_with_more() => Ignored r#"{"id":1}"#,
         new_client.respond_with_more() => Defaulted r#"{"id":1,"note":null}"#);
+    row!(rows, load: "add an optional field to a type that clients receive and send back",
+        async { old_client.save(old_client.load().await?).await } => Resets r#"{"id":1,"note":null}"#,
+        async { new_client.save(new_client.load().await?).await } => Ignored r#"{"id":1}"#);
+    row!(rows, remove_default: "remove `#[serde(default)]` from a field of a request",
+        old_client.remove_default(old::DefaultRemoved { count: 1 }) => FailsIfOmitted r#"{"count":1}"#,
+        new_client.remove_default(new::DefaultRemoved { count: 1 }) => Works r#"{"count":1}"#);
     row!(rows, respond_with_required: "add a required field to a response" / "remove a required field from a response",
         old_client.respond_with_required() => Ignored r#"{"id":1}"#,
         new_client.respond_with_required() => Refused "response.count` is required, but not sent");

@@ -1,7 +1,8 @@
 //! Changes one type at a time, sends real values between its versions, and checks the verdict of the schema lock.
 //!
 //! A change is harmful if a value of either version cannot be decoded by the other, or if an old value differs after a
-//! trip through the new version. A harmful change is never compatible, and a harmless one never breaking.
+//! trip through the new version. A harmful change is never compatible, and a harmless one never breaking. The type is
+//! in a request and in a response, so a field that the old version drops from a new value is also harm.
 #![expect(dead_code, reason = "fields are read through `Debug`")]
 
 use std::{
@@ -53,7 +54,20 @@ where
             return Err(format!("{sent:?} came back as {returned:?}"));
         }
     }
-    new.values.iter().try_for_each(|json| send::<Old>(&serde_json::from_str::<New>(json).expect(json)).map(drop))
+    let field_count = |value: &New| send::<Value>(value).map(|value| set_fields(&value));
+    for json in new.values {
+        let stored: New = serde_json::from_str(json).expect(json);
+        let saved: New = send(&send::<Old>(&stored)?)?;
+        if field_count(&saved) != field_count(&stored) {
+            return Err(format!("{json} has lost a field"));
+        }
+    }
+    Ok(())
+}
+
+/// Counts the entries of a map that are neither `null` nor 0.
+fn set_fields(value: &Value) -> usize {
+    value.as_object().map_or(0, |map| map.values().filter(|value| !value.is_null() && **value != 0).count())
 }
 
 #[track_caller]
@@ -129,10 +143,12 @@ changes! {
     [Serialize, Deserialize]
 
     // Fields
-    add_option: Compatible, { pub(super) struct T { a: u8 } } [r#"{"a":1}"#]
+    add_option: Breaking, { pub(super) struct T { a: u8 } } [r#"{"a":1}"#]
         => { pub(super) struct T { a: u8, b: Option<u8> } } [r#"{"a":1,"b":2}"#];
-    add_default: Compatible, { pub(super) struct T { a: u8 } } [r#"{"a":1}"#]
+    add_default: Breaking, { pub(super) struct T { a: u8 } } [r#"{"a":1}"#]
         => { pub(super) struct T { a: u8, #[serde(default)] b: u8 } } [r#"{"a":1,"b":2}"#];
+    add_unwritten: Compatible, { pub(super) struct T { a: u8 } } [r#"{"a":1}"#]
+        => { pub(super) struct T { a: u8, #[serde(skip_serializing)] b: Option<u8> } } [r#"{"a":1}"#];
     add_required: Breaking, { pub(super) struct T { a: u8 } } [r#"{"a":1}"#]
         => { pub(super) struct T { a: u8, b: u8 } } [r#"{"a":1,"b":2}"#];
     remove_option: Uncertain, { pub(super) struct T { a: u8, b: Option<u8> } } [r#"{"a":1,"b":2}"#]
@@ -154,7 +170,7 @@ changes! {
     rename_list_and_item: Breaking,
         { pub(super) struct T { #[serde(default)] a: Vec<A> } enum A { X } } [r#"{"a":["X"]}"#]
         => { pub(super) struct T { #[serde(default)] b: Vec<B> } enum B { X } } [r#"{"b":["X"]}"#];
-    rename_and_widen: Uncertain, { pub(super) struct T { a: Option<u8> } } [r#"{"a":1}"#]
+    rename_and_widen: Breaking, { pub(super) struct T { a: Option<u8> } } [r#"{"a":1}"#]
         => { pub(super) struct T { b: Option<u32> } } [r#"{"b":1}"#];
     deny_unknown: Compatible, { pub(super) struct T { a: u8 } } [r#"{"a":1}"#]
         => { #[serde(deny_unknown_fields)] pub(super) struct T { a: u8 } } [r#"{"a":1}"#];
@@ -300,10 +316,23 @@ changes! {
         => { pub(super) struct T { a: u8, #[serde(flatten)] p: P } struct P { b: u8 } } [r#"{"a":1,"b":2}"#];
     flatten_new_fields: Breaking, { pub(super) struct T { a: u8 } } [r#"{"a":1}"#]
         => { pub(super) struct T { a: u8, #[serde(flatten)] p: P } struct P { b: u8 } } [r#"{"a":1,"b":2}"#];
+    add_flattened_map: Compatible, { pub(super) struct T { a: u8 } } [r#"{"a":1}"#]
+        => { pub(super) struct T { a: u8, #[serde(flatten)] rest: BTreeMap<String, Value> } } [r#"{"a":1}"#];
+    add_beside_flattened_map: Compatible,
+        { pub(super) struct T { a: u8, #[serde(flatten)] rest: BTreeMap<String, Option<u8>> } } [r#"{"a":1,"b":1}"#]
+        => { pub(super) struct T { a: u8, b: Option<u8>, #[serde(flatten)] rest: BTreeMap<String, Option<u8>> } }
+        [r#"{"a":1,"b":2}"#];
+    add_beside_any_entries: Compatible,
+        { pub(super) struct T { a: u8, #[serde(flatten)] rest: serde_json::Map<String, Value> } } [r#"{"a":1,"b":1}"#]
+        => { pub(super) struct T { a: u8, b: Option<u8>, #[serde(flatten)] rest: serde_json::Map<String, Value> } }
+        [r#"{"a":1,"b":2}"#];
+    add_flattened_option: Breaking, { pub(super) struct T { a: u8 } } [r#"{"a":1}"#]
+        => { pub(super) struct T { a: u8, #[serde(flatten)] p: Option<P> } struct P { b: u8, c: u8 } }
+        [r#"{"a":1,"b":2,"c":3}"#];
     remove_flattened_map: Uncertain,
         { pub(super) struct T { a: u8, #[serde(flatten)] rest: BTreeMap<String, u8> } } [r#"{"a":1,"b":2}"#]
         => { pub(super) struct T { a: u8 } } [r#"{"a":1}"#];
-    add_option_beside_tag: Compatible, { #[serde(tag = "t")] pub(super) enum T { A } } [r#"{"t":"A"}"#]
+    add_option_beside_tag: Breaking, { #[serde(tag = "t")] pub(super) enum T { A } } [r#"{"t":"A"}"#]
         => { #[serde(tag = "t")] pub(super) enum T { A { x: Option<u8> } } } [r#"{"t":"A","x":1}"#];
     rename_option_beside_tag: Breaking,
         { #[serde(tag = "t")] pub(super) enum T { A { x: Option<u8> } } } [r#"{"t":"A","x":1}"#]

@@ -39,6 +39,9 @@ version! {
     types {
         pub(crate) struct Order { pub(crate) id: u32 }
         pub(crate) struct OptionAdded { pub(crate) id: u32 }
+        pub(crate) struct Receipt { pub(crate) id: u32 }
+        pub(crate) struct Record { pub(crate) id: u32 }
+        pub(crate) struct DefaultRemoved { #[serde(default)] pub(crate) count: u8 }
         pub(crate) struct DefaultAdded { pub(crate) id: u32 }
         pub(crate) struct RequiredAdded { pub(crate) id: u32 }
         pub(crate) struct RequiredRenamed { pub(crate) id: u32 }
@@ -68,6 +71,8 @@ version! {
         fn wrap(id: u32);
         fn rename_type(order: Order);
         fn add_option_field(order: OptionAdded);
+        fn save(record: Record);
+        fn remove_default(order: DefaultRemoved);
         fn add_default_field(order: DefaultAdded);
         fn add_required_field(order: RequiredAdded);
         fn rename_required_field(order: RequiredRenamed);
@@ -87,7 +92,8 @@ version! {
         fn rename_method_in_code(id: u32);
     }
     responses {
-        fn respond_with_more() -> Result<OptionAdded, String> { Ok(OptionAdded { id: 1 }) }
+        fn respond_with_more() -> Result<Receipt, String> { Ok(Receipt { id: 1 }) }
+        fn load() -> Result<Record, String> { Ok(Record { id: 1 }) }
         fn respond_with_required() -> Result<RequiredAdded, String> { Ok(RequiredAdded { id: 1 }) }
         fn respond_with_renamed() -> Result<OptionRenamed, String> { Ok(OptionRenamed { note: Some("x".into()) }) }
         fn respond_with_other_type() -> Result<u32, String> { Ok(1) }
@@ -100,6 +106,9 @@ version! {
     types {
         pub(crate) struct Purchase { pub(crate) id: u32 }
         pub(crate) struct OptionAdded { pub(crate) id: u32, pub(crate) note: Option<String> }
+        pub(crate) struct Receipt { pub(crate) id: u32, pub(crate) note: Option<String> }
+        pub(crate) struct Record { pub(crate) id: u32, pub(crate) note: Option<String> }
+        pub(crate) struct DefaultRemoved { pub(crate) count: u8 }
         pub(crate) struct DefaultAdded { pub(crate) id: u32, #[serde(default)] pub(crate) count: u8 }
         pub(crate) struct RequiredAdded { pub(crate) id: u32, pub(crate) count: u8 }
         pub(crate) struct RequiredRenamed { pub(crate) number: u32 }
@@ -129,6 +138,8 @@ version! {
         fn wrap(id: Id);
         fn rename_type(order: Purchase);
         fn add_option_field(order: OptionAdded);
+        fn save(record: Record);
+        fn remove_default(order: DefaultRemoved);
         fn add_default_field(order: DefaultAdded);
         fn add_required_field(order: RequiredAdded);
         fn rename_required_field(order: RequiredRenamed);
@@ -149,7 +160,8 @@ version! {
         #[rpc(rename = "rename_method_in_code")] fn renamed_in_code(id: u32);
     }
     responses {
-        fn respond_with_more() -> Result<OptionAdded, String> { Ok(OptionAdded { id: 1, note: Some("x".into()) }) }
+        fn respond_with_more() -> Result<Receipt, String> { Ok(Receipt { id: 1, note: Some("x".into()) }) }
+        fn load() -> Result<Record, String> { Ok(Record { id: 1, note: Some("x".into()) }) }
         fn respond_with_required() -> Result<RequiredAdded, String> { Ok(RequiredAdded { id: 1, count: 2 }) }
         fn respond_with_renamed() -> Result<OptionRenamed, String> { Ok(OptionRenamed { remark: Some("x".into()) }) }
         fn respond_with_other_type() -> Result<String, String> { Ok("1".into()) }

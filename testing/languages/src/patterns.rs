@@ -118,7 +118,7 @@ fn three() -> u32 {
 macro_rules! patterns {
     ($($mirror:ident $samples:ident $check:ident: $Type:ty = $values:expr;)*) => {
         /// Returns, shows and checks values of each pattern.
-        #[rpcnet::service]
+        #[rpcnet::service(accept_loss = "OneWay.password")]
         pub(crate) trait Patterns {
             $(
                 async fn $mirror(&self, value: $Type) -> Result<$Type, String>;

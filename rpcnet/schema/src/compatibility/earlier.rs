@@ -5,7 +5,43 @@
 use super::Findings;
 use crate::{MethodDescription, ServiceDescription, Type, TypeDefinition};
 
+/// The versions of rpcnet that may have written a description.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Revision {
+    /// One that describes an unchanged service in less detail.
+    Earlier,
+    /// Only those that describe it as this version does.
+    Current,
+}
+
+/// The verdict on a new version of a service, for the lock's test and the CLI.
+#[derive(Debug, Default)]
+pub struct Changes {
+    /// The changes that break clients.
+    pub breaking: Vec<String>,
+    /// The changes of the service whose effect is unknown.
+    pub uncertain: Vec<String>,
+    /// The differences that an [earlier](Revision::Earlier) description has even if the service is unchanged.
+    pub warnings: Vec<String>,
+    /// Whether the new version may only have more details.
+    pub is_refinement: bool,
+}
+
 impl ServiceDescription {
+    /// Judges the changes in `new`. Both descriptions must be [reduced](Self::for_lock_file).
+    #[doc(hidden)]
+    pub fn changes(&self, revision: Revision, new: &Self) -> Changes {
+        let breaking = self.breaking_changes(new);
+        let mut uncertain = self.visible_uncertain_changes(new);
+        // The first lock files say nothing about how types are written, so these may always have been written this way.
+        let is_unwritten = || *self == self.without_documentation() && self.is_refined_by(&new.without_documentation());
+        if revision == Revision::Earlier && if breaking.is_empty() { self.is_refined_by(new) } else { is_unwritten() } {
+            uncertain.extend(breaking.iter().map(|change| format!("if the way it is written has changed, {change}")));
+            return Changes { warnings: uncertain, is_refinement: true, ..Changes::default() };
+        }
+        Changes { breaking, uncertain, ..Changes::default() }
+    }
+
     /// Returns whether `new` may describe the same service as this description, only in more detail.
     #[doc(hidden)]
     pub fn is_refined_by(&self, new: &Self) -> bool {

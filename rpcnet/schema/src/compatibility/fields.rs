@@ -3,7 +3,7 @@
 //! A type may write what it cannot read itself, if only clients in other languages receive it. These clients read and
 //! write the names that Rust does. Such a field is no problem as long as it does not change.
 
-use super::Comparison;
+use super::{Comparison, Doubts};
 use crate::{Field, ServiceDescription, Type, TypeDefinition, warnings::Flaw};
 
 impl<'a> Comparison<'a, '_> {
@@ -22,11 +22,17 @@ impl<'a> Comparison<'a, '_> {
             ignored.drain(..).for_each(|unknown| self.unknown_field(unknown, place));
         }
         let mut is_replaced = false;
+        // Without a sample of the struct, each `Option` is assumed to tell a missing value from `None`.
+        let is_observed = !writer.iter().any(|field| field.uncertain && field.omitted);
         for field in reader.iter().filter(|field| !field.flattened) {
             let mut matching = writer.iter().filter(|written| reads(field, written, is_response));
             match matching.next() {
                 Some(written) => {
                     self.field(written, field, place);
+                    if !is_response && is_observed && written.distinguishes_null != field.distinguishes_null {
+                        let name = &written.name;
+                        self.doubts(|| format!("`{place}.{name}`: only one version tells a missing value from `None`"));
+                    }
                     if let Some(second) = matching.next() {
                         self.duplicate_field(written, second, field, place);
                     }
@@ -37,6 +43,7 @@ impl<'a> Comparison<'a, '_> {
                 }
             }
         }
+        ignored.iter().for_each(|dropped| self.note_dropped(dropped, place));
         // An old client ignores the new fields of a response on purpose.
         for lost in ignored.into_iter().filter(|_| !is_response || is_replaced) {
             self.doubts(|| format!("`{place}.{}` is sent, but the receiver ignores it", sent_name(lost, is_response)));
@@ -49,7 +56,12 @@ impl<'a> Comparison<'a, '_> {
         let old = self.known(written, read);
         let is_certain = !written.uncertain && !read.uncertain;
         self.found.has_changed |= is_certain && written.optional != read.optional || written.aliases != read.aliases;
-        if written.omitted && !read.optional && (old.optional || !old.omitted) {
+        // Callers in other languages may leave out each field that the old version reads as optional. Rust writes it,
+        // so peers do not mind. The comparison of the types reports an `Option` that becomes a plain value.
+        let loses_option = matches!(written.ty, Type::Optional(_)) && !matches!(read.ty, Type::Optional(_));
+        let was_optional =
+            !self.is_response && self.found.doubts != Doubts::Ignored && written.optional && !loses_option;
+        if !read.optional && (was_optional || written.omitted && (old.optional || !old.omitted)) {
             match is_certain {
                 true => self.may_break(format!("`{place}` is required, but the sender may omit it"), None),
                 false => {
@@ -59,9 +71,6 @@ impl<'a> Comparison<'a, '_> {
         }
         if self.is_response && written.never_written && !read.never_written {
             self.doubts(|| format!("`{place}` is never sent"));
-        }
-        if !self.is_response && written.distinguishes_null != read.distinguishes_null {
-            self.doubts(|| format!("`{place}`: only one version tells a missing value from `None`"));
         }
         match (&written.ty, &read.ty) {
             (Type::Optional(value), ty) if written.omitted && read.optional && !self.reader.can_be_nil(ty) => {
@@ -77,6 +86,7 @@ impl<'a> Comparison<'a, '_> {
         let name = &field.name;
         self.found.has_changed |= !Flaw::MissingInSchema.marks(&field.ty);
         if field.uncertain {
+            self.note_unsent(field);
             return self.doubts(|| format!("`{place}.{name}` is not sent, and it is unknown whether it has a default"));
         }
         if !field.optional {
@@ -84,7 +94,7 @@ impl<'a> Comparison<'a, '_> {
             return self.breaks(format!("`{place}.{name}` is required, but not sent"), summary);
         }
         let is_renamed = |lost: &&Field| are_arguments || self.is_alike(&lost.ty, &field.ty, ALIKE_DEPTH_MAX);
-        let Some(index) = ignored.iter().position(is_renamed) else { return };
+        let Some(index) = ignored.iter().position(is_renamed) else { return self.note_unsent(field) };
         let lost = sent_name(ignored.remove(index), self.is_response);
         let problem = format!("`{place}.{lost}` would be lost, because the receiver has `{name}` instead");
         let known = self.known(lost, name);

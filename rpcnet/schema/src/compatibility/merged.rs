@@ -34,17 +34,21 @@ impl<'a> Comparison<'a, '_> {
                     self.types(unread.remove(index).ty.without_options(), field.ty.without_options(), place);
                 }
                 Some(index) => self.types(&unread.remove(index).ty, &field.ty, place),
-                None if field.optional || kind == Kind::Map => {}
+                None if kind == Kind::Map => {}
+                None if field.optional => self.note_unsent(field),
                 None => {
                     let part = if kind == Kind::Tensor { "tensor" } else { "enum" };
                     self.breaks(format!("`{place}`: a flattened {part} is required, but not sent"), None);
                 }
             }
             if let Type::Map(_, value) = field.ty.without_options() {
-                for written in ignored.drain(..) {
+                for written in ignored.drain(..).filter(|_| !value.is_any_value()) {
                     self.types(&written.ty, value, &format!("{place}[]"));
                 }
             }
+        }
+        if !reader.iter().any(|field| field.flattened && kind(self.reader, &field.ty) == Kind::Map) {
+            unread.iter().for_each(|dropped| self.note_dropped(dropped, place));
         }
         if reader.iter().any(|field| field.denies_unknown) {
             ignored.extend(unread);

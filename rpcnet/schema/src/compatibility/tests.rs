@@ -15,10 +15,15 @@ fn service<T: DeserializeOwned>() -> ServiceDescription {
     service
 }
 
+/// Checks the changes that break a request or a response on its own.
 #[track_caller]
 fn check<Old: DeserializeOwned, New: DeserializeOwned>(expected: &[&str]) {
-    assert_eq!(service::<Old>().breaking_changes(&service::<New>()), expected);
+    let mut changes = service::<Old>().breaking_changes(&service::<New>());
+    changes.retain(|change| !change.ends_with(RESET));
+    assert_eq!(changes, expected);
 }
+
+const RESET: &str = "is new, so existing clients reset it when they send the value back";
 
 #[derive(Deserialize)]
 #[allow(dead_code)]
@@ -72,6 +77,49 @@ enum NewKind {
 fn optional_fields_can_be_added_and_types_renamed() {
     check::<Old, Old>(&[]);
     check::<Old, Compatible>(&[]);
+}
+
+#[test]
+fn new_field_is_breaking_only_if_old_clients_receive_it_and_send_it_back() {
+    let (old, new) = (service::<Vec<Old>>(), service::<Vec<Compatible>>());
+    let reset = |field| format!("`call response[].{field}` {RESET}");
+    assert_eq!(old.breaking_changes(&new), ["added", "priority"].map(reset));
+    assert_eq!(old.differences(&new), [], "calls are not refused");
+
+    let mut receives = old.clone();
+    receives.methods[0].arguments.clear();
+    let mut adds_request = new.clone();
+    adds_request.methods[0].arguments.clear();
+    adds_request.methods.push(MethodDescription { name: "save".into(), ..new.methods[0].clone() });
+    assert_eq!(receives.breaking_changes(&adds_request), [""; 0], "only new clients send the type");
+}
+
+#[test]
+fn field_of_a_request_that_becomes_required_is_breaking() {
+    fn some<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u8>, D::Error> {
+        Option::deserialize(deserializer)
+    }
+    #[derive(Deserialize)]
+    #[allow(dead_code)]
+    struct Query {
+        #[serde(default)]
+        limit: u8,
+        page: Option<u8>,
+        start: Option<u8>,
+    }
+    #[derive(Deserialize)]
+    #[allow(dead_code)]
+    struct NewQuery {
+        limit: u8,
+        #[serde(deserialize_with = "some")]
+        page: Option<u8>,
+        start: u8,
+    }
+    let (old, new) = (service::<Query>(), service::<NewQuery>());
+    let required = |field| format!("`call.value.{field}` is required, but the sender may omit it");
+    assert_eq!(old.breaking_changes(&new), ["limit", "page", "start"].map(required));
+    let between_peers = Vec::from_iter(old.differences(&new).into_iter().map(|difference| difference.description));
+    assert_eq!(between_peers, [required("start")], "Rust writes the other fields");
 }
 
 #[test]

@@ -4,12 +4,13 @@
 //! for all parts of a type, and `table` collects the results.
 //!
 //! That traced description is completed on demand (`outline`): `derived` adds what the types' JSON Schemas contain, and
-//! `observed` adds and checks what their `Serialize` implementations write.
+//! `observed` adds and checks what their `Serialize` implementations write. `loss` judges the parts that do not arrive.
 
 mod access;
 #[cfg(feature = "schemars")]
 mod derived;
 mod integers;
+mod loss;
 mod observed;
 mod outline;
 mod probe;
@@ -23,5 +24,5 @@ mod walk;
 #[cfg(feature = "schemars")]
 pub use derived::JsonSchemaOf;
 pub use observed::{Given, RoundTrip, WriteError, Written};
-pub use outline::Outline;
+pub use outline::{Completed, Outline};
 pub use table::TypeTable;

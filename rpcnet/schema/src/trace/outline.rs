@@ -4,7 +4,10 @@ use std::panic;
 
 #[cfg(feature = "schemars")]
 use super::derived::{self, JsonSchemaOf};
-use super::observed::{self, RoundTrip};
+use super::{
+    loss::{self, LossKind, Owner},
+    observed::{self, RoundTrip},
+};
 use crate::ServiceDescription;
 
 /// The traced description of a service, and the means to complete it.
@@ -23,6 +26,14 @@ pub struct Outline {
     pub is_implemented: bool,
 }
 
+/// The result of completing an [`Outline`].
+pub struct Completed {
+    /// The complete description. It lists no loss that the service accepts.
+    pub description: ServiceDescription,
+    /// A sentence for each loss with which the service must not be served.
+    pub refusals: Vec<String>,
+}
+
 impl Outline {
     /// Starts the outline of a service.
     pub fn new(name: &str, documentation: &str) -> Self {
@@ -37,14 +48,23 @@ impl Outline {
     }
 
     /// Returns the complete description, or the traced one if a type's `JsonSchema` implementation panics.
-    pub fn complete(&self) -> ServiceDescription {
+    pub fn complete(&self) -> Completed {
         let complete = || {
             let mut service = self.traced.clone();
             #[cfg(feature = "schemars")]
             derived::complete(&mut service, &self.json_schemas);
-            observed::complete(&mut service, &self.traced, &self.round_trips);
-            service
+            let mut losses = observed::complete(&mut service, &self.traced, &self.round_trips);
+            losses.retain(|loss| !self.accepted_losses.contains(&loss.part.as_str()));
+            let refusals = loss::refusals(&service, &losses, self.is_implemented);
+            // A mask that is not refused hides a text from responses, which is its purpose.
+            for loss in losses.into_iter().filter(|loss| loss.kind != LossKind::Masked) {
+                if let Owner::Type(name) = loss.owner {
+                    service.type_details.entry(name).or_default().losses.push(loss.sentence);
+                }
+            }
+            Completed { description: service, refusals }
         };
-        panic::catch_unwind(complete).unwrap_or_else(|_| self.traced.clone())
+        panic::catch_unwind(complete)
+            .unwrap_or_else(|_| Completed { description: self.traced.clone(), refusals: Vec::new() })
     }
 }

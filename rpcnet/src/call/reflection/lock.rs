@@ -7,6 +7,7 @@ use std::{
     path::Path,
 };
 
+use rpcnet_schema::{Changes, Revision};
 use serde::{Deserialize, Serialize};
 
 use super::ServiceDescription;
@@ -32,18 +33,21 @@ impl fmt::Debug for LockError {
 ///
 /// # Errors
 ///
-/// Returns an error if a change breaks clients of the locked version, if the file cannot be read or written, or if it
-/// is outdated and the variable `CI` is set.
+/// Returns an error if a field would be lost in calls, if a change may break clients of the locked version, if the file
+/// cannot be read or written, or if it is outdated and the variable `CI` is set.
 pub fn check_lock<S: Described>(path: &str, conditional: &[&str]) -> Result<(), LockError> {
     let accept = std::env::var_os("RPCNET_LOCK").is_some_and(|value| value == "write");
     let undescribed = || LockError("the types of the service cannot be described, because `Deserialize` panics".into());
     let complete = S::schema().complete().ok_or_else(undescribed)?;
+    if let Some(refusal) = S::schema().refusal() {
+        return Err(LockError(refusal));
+    }
     let in_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty() && value != "false");
     complete.warnings().iter().chain(&complete.losses()).for_each(|warning| warn(warning));
     update(&complete.for_documented_lock_file(), conditional, path.as_ref(), accept, in_ci).map_err(LockError)
 }
 
-/// Compares `current` with the lock file, and updates the file if they differ. Fails if the changes break clients,
+/// Compares `current` with the lock file, and updates the file if they differ. Fails if changes may break clients,
 /// unless `accept` is `true`. If `in_ci` is `true`, writes nothing, and fails if the service has changed. A file that
 /// only lacks details, as an earlier version of rpcnet wrote it, causes a warning, so that an upgrade fails no test.
 fn update(
@@ -64,7 +68,7 @@ fn update(
         text => text.map_err(|error| format!("cannot read `{name}`: {error}"))?,
     };
     let Some(change) = changed(&text)? else { return Ok(()) };
-    let report = |change: &Change| change.uncertain.iter().for_each(|doubt| warn(&format!("`{name}`: {doubt}")));
+    let report = |change: &Change| change.warnings.iter().for_each(|doubt| warn(&format!("`{name}`: {doubt}")));
     if in_ci {
         let service = &current.name;
         let outdated =
@@ -110,8 +114,8 @@ const REVISION: u32 = 1;
 #[derive(Debug, PartialEq)]
 struct Change {
     text: String,
-    /// The changes of the service whose effect is unknown.
-    uncertain: Vec<String>,
+    /// The differences that may be due to the version of rpcnet that has written the file.
+    warnings: Vec<String>,
     /// Whether the service itself may be unchanged.
     adds_only_details: bool,
 }
@@ -130,16 +134,19 @@ fn changed(
     };
     let documented = entries.iter().any(|entry| entry.documented);
     let current = if documented { current } else { &current.for_lock_file() };
-    let (uncertain, adds_only_details) = match entries.iter_mut().find(|entry| entry.service.name == current.name) {
+    let (warnings, adds_only_details) = match entries.iter_mut().find(|entry| entry.service.name == current.name) {
         Some(locked) => {
             let current = with_missing(current, &locked.service, conditional);
             if locked.service == current {
                 return Ok(None);
             }
-            let (uncertain, is_refined) = judge(locked, &current.for_lock_file(), accept)?;
-            let adds_only_details = is_refined || locked.service == current.without_recent_notes();
+            let changes = locked.service.for_lock_file().changes(revision(locked.revision), &current.for_lock_file());
+            if !(accept || changes.breaking.is_empty() && changes.uncertain.is_empty()) {
+                return Err(explain(&current.name, &changes));
+            }
+            let adds_only_details = changes.is_refinement || locked.service == current.without_recent_notes();
             *locked = Entry { revision: REVISION, documented, service: current };
-            (uncertain, adds_only_details)
+            (changes.warnings, adds_only_details)
         }
         None => {
             entries.push(Entry { revision: REVISION, documented, service: current.clone() });
@@ -148,24 +155,17 @@ fn changed(
     };
     entries.sort_by(|left, right| left.service.name.cmp(&right.service.name));
     let text = format(&entries).map_err(|error| error.to_string())?;
-    Ok(Some(Change { text, uncertain, adds_only_details }))
+    Ok(Some(Change { text, warnings, adds_only_details }))
 }
 
-/// Returns the uncertain changes, and whether `current` only has more details. Fails if a change breaks clients.
-fn judge(entry: &Entry, current: &ServiceDescription, accept: bool) -> Result<(Vec<String>, bool), String> {
-    let locked = &entry.service.for_lock_file();
-    let is_refined_by = |current: &ServiceDescription| entry.revision < REVISION && locked.is_refined_by(current);
-    let breaking = locked.breaking_changes(current);
-    let mut uncertain = locked.visible_uncertain_changes(current);
-    if breaking.is_empty() {
-        return Ok((uncertain, is_refined_by(current)));
-    }
-    // The first lock files say nothing about how types are written, so these may always have been written this way.
-    if *locked == locked.without_documentation() && is_refined_by(&current.without_documentation()) {
-        uncertain.extend(breaking.iter().map(|change| format!("if the way it is written has changed, {change}")));
-        return Ok((uncertain, true));
-    }
-    if accept { Ok((uncertain, false)) } else { Err(explain(&current.name, &breaking)) }
+fn revision(number: u32) -> Revision {
+    if number < REVISION { Revision::Earlier } else { Revision::Current }
+}
+
+/// Returns the services of a lock file, each with its revision.
+pub fn read_lock(text: &str) -> Result<Vec<(ServiceDescription, Revision)>, serde_json::Error> {
+    let entries: Vec<Entry> = serde_json::from_str(text)?;
+    Ok(entries.into_iter().map(|entry| (entry.service, revision(entry.revision))).collect())
 }
 
 /// Adds the methods that a `cfg` disables in this build, and their types, as they are in the lock file.
@@ -193,8 +193,13 @@ fn with_missing(current: &ServiceDescription, locked: &ServiceDescription, condi
 }
 
 /// Returns the text of a lock file with these services.
-pub fn format(services: &[impl Serialize]) -> Result<String, serde_json::Error> {
-    serde_json::to_string_pretty(services).map(|text| compact(&text))
+pub fn schema_lock(services: &[ServiceDescription]) -> Result<String, serde_json::Error> {
+    let entry = |service| Entry { revision: REVISION, documented: false, service };
+    format(&Vec::from_iter(services.iter().cloned().map(entry)))
+}
+
+fn format(entries: &[impl Serialize]) -> Result<String, serde_json::Error> {
+    serde_json::to_string_pretty(entries).map(|text| compact(&text))
 }
 
 /// Writes each part of a JSON document on a single line if it fits, so that a changed field is one line in a diff.
@@ -222,20 +227,33 @@ fn compact(pretty: &str) -> String {
 
 const LINE_LENGTH_MAX: usize = 100;
 
-fn explain(service: &str, changes: &[String]) -> String {
-    let has_variants = changes.iter().any(|change| change.contains(" variant"));
-    format!(
-        "`{service}` has changes that break existing clients:\n  {}\n\n\
-         Clients and servers are not updated at the same moment. Until all are updated, these calls fail.\n\
-         {}\
-         - Add a field as an `Option` or with `#[serde(default)]`, and keep the old one until all clients are updated.\n\
-         - Rename a field only in the code, with `#[serde(rename = \"old name\")]`.\n\
-         - For other changes, add a method.\n\
-         To accept the changes, run `RPCNET_LOCK=write cargo test`, and commit the file.",
-        changes.join("\n  "),
-        if has_variants { VARIANT_ADVICE } else { "" }
-    )
+fn explain(service: &str, Changes { breaking, uncertain, .. }: &Changes) -> String {
+    let mut text = String::new();
+    if !breaking.is_empty() {
+        let advice = |word, advice| if breaking.iter().any(|change| change.contains(word)) { advice } else { "" };
+        text = format!(
+            "`{service}` has changes that break existing clients:\n  {}\n\n\
+             Clients and servers are not updated at the same moment. Until all are updated, these calls fail or lose \
+             values.\n\
+             {}{}\
+             - Add a field as an `Option` or with `#[serde(default)]`, and keep the old one until all clients are \
+             updated.\n\
+             - Rename a field only in the code, with `#[serde(rename = \"old name\")]`.\n\
+             - For other changes, add a method.\n",
+            breaking.join("\n  "),
+            advice(" variant", VARIANT_ADVICE),
+            advice("send the value back", WRITE_BACK_ADVICE),
+        );
+    }
+    if !uncertain.is_empty() {
+        let list = uncertain.join("\n  ");
+        text.extend([format!("`{service}` has changes that may break existing clients, so check them:\n  {list}\n\n")]);
+    }
+    text + "To accept the changes, run `RPCNET_LOCK=write cargo test`, and commit the file."
 }
+
+const WRITE_BACK_ADVICE: &str = "- Keep a new field out of a type that clients receive and send back: give it methods \
+                                 of its own, or let the handler keep the stored value if the field is missing.\n";
 
 const VARIANT_ADVICE: &str = "- Update all receivers of an enum before anyone sends its new variant. Give it a fallback with \
                               `#[serde(other)]`, so that later variants break nothing.\n";
@@ -254,7 +272,8 @@ mod tests {
 
     #[test]
     fn advice_on_variants_is_given_for_changed_enums() {
-        let has_advice = |change: &str| explain("Jobs", &[change.to_owned()]).contains("#[serde(other)]");
+        let changes = |change: &str| Changes { breaking: vec![change.to_owned()], ..Changes::default() };
+        let has_advice = |change: &str| explain("Jobs", &changes(change)).contains("#[serde(other)]");
         assert!(has_advice("`list response.state`: the receiver does not know the variant `Paused`"));
         assert!(!has_advice("`list` was removed"));
     }
@@ -292,11 +311,15 @@ mod tests {
         assert!(error.contains("  `greet.name` is required, but not sent\n"), "{error}");
         assert_eq!(read(), first, "a refused change is not written");
         update(&service(&format!("{NOTE}, {NAME}")), &[], &path, true, false)?;
-        let error = update(&service(NAME), &[], &path, false, true).expect_err("CI would lose the change");
+        let error = update(&service(NAME), &[], &path, false, false).expect_err("an uncertain change");
+        assert!(error.contains("may break existing clients") && error.contains("`greet.note` is sent"), "{error}");
+        update(&service(NAME), &[], &path, true, false)?;
+        assert!(!read().contains("note"), "an accepted change is written");
+        let extended = service(&format!("{NAME}, {NOTE}"));
+        let error = update(&extended, &[], &path, false, true).expect_err("CI would lose the change");
         assert!(error.contains("is outdated"), "{error}");
-        update(&service(NAME), &[], &path, false, false)?;
-        update(&service(NAME), &[], &path, false, true)?;
-        assert!(!read().contains("note"), "a removed `Option` is a compatible change");
+        update(&extended, &[], &path, false, false)?;
+        update(&extended, &[], &path, false, true)?;
         std::fs::remove_file(&path).map_err(|error| error.to_string())
     }
 
@@ -339,7 +362,7 @@ mod tests {
         };
         let lock = format(&[account("")]).expect("a lock file");
         let change = changed(&lock, &account(r#", "omitted": true"#), &[], false)?.expect("more details");
-        assert!(change.adds_only_details && change.uncertain[0].contains("the sender may omit it"), "{change:?}");
+        assert!(change.adds_only_details && change.warnings[0].contains("the sender may omit it"), "{change:?}");
         let with_default = changed(&lock, &account(r#", "omitted": true, "optional": true"#), &[], false);
         assert!(with_default.is_err_and(|error| error.contains("the sender may omit it")));
 
@@ -371,7 +394,18 @@ mod tests {
         let with_id = |ty: &str| service(&format!(r#"{{"name": "id", "type": {ty}}}"#));
         let lock = changed("", &with_id(r#"{"primitive": "u32"}"#), &[], false)?.expect("a new file").text;
         for ty in [r#"{"primitive": "u64"}"#, r#"{"opaque": {"name": "Id"}}"#] {
-            assert!(!changed(&lock, &with_id(ty), &[], false)?.expect("a change").adds_only_details, "{ty}");
+            assert!(!changed(&lock, &with_id(ty), &[], true)?.expect("a change").adds_only_details, "{ty}");
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn opaque_part_that_has_changed_must_be_accepted() -> Result<(), String> {
+        let with_id = |ty: &str| service(&format!(r#"{{"name": "id", "type": {ty}}}"#));
+        let lock = changed("", &with_id(r#"{"opaque": {"name": "Id"}}"#), &[], false)?.expect("a new file").text;
+        for ty in [r#"{"primitive": "u64"}"#, r#"{"opaque": {"name": "Key"}}"#] {
+            let error = changed(&lock, &with_id(ty), &[], false).expect_err(ty);
+            assert!(error.contains("`greet.id` is not described in both versions"), "{error}");
         }
         Ok(())
     }
@@ -382,7 +416,7 @@ mod tests {
         const NOTE: &str = r#"{"name": "note", "type": {"optional": "binary"}, "optional": true}"#;
         let lock = changed("", &service(ID), &[], false)?.expect("a new file").text;
         let change = changed(&lock, &service(&format!("{ID}, {NOTE}")), &[], false)?.expect("a new argument");
-        assert_eq!(change.uncertain, [""; 0]);
+        assert_eq!(change.warnings, [""; 0]);
         Ok(())
     }
 

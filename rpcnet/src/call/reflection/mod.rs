@@ -1,4 +1,4 @@
-//! The reflection service, which describes the services of a server. Requires the feature `reflection`.
+//! The reflection service, which describes the services of a server. Requires the default feature `reflection`.
 //!
 //! [`ServerBuilder::reflection`](crate::ServerBuilder::reflection) adds it to a server. [`ReflectionClient`] calls it,
 //! and so does the CLI command `rpcnet describe`.
@@ -11,6 +11,9 @@
 //! With this feature, client and server also compare their versions of a service, even if the server does not have the
 //! reflection service. A call that would lose data fails with
 //! [`ErrorKind::UnknownMethod`](crate::ErrorKind::UnknownMethod) instead, and its error describes the difference.
+//!
+//! A server also does not start if serde skips or masks a field on one side only, so that it is lost in the client. The
+//! service's option `accept_loss("Type.field")` permits such a field.
 
 mod check;
 mod comparisons;
@@ -34,7 +37,7 @@ pub(crate) mod internal {
     };
     pub use super::{
         describer::Describer,
-        lock::{LockError, check_lock, format as schema_lock},
+        lock::{LockError, check_lock, read_lock, schema_lock},
     };
 }
 

@@ -153,7 +153,7 @@ async fn error_for_an_unwritten_field_names_the_attribute() {
         #[serde(skip_serializing)]
         password: String,
     }
-    #[rpcnet::service]
+    #[rpcnet::service(accept_loss = "User.password")]
     trait Users {
         async fn find(&self) -> Result<User, ()> {
             Ok(User::default())

@@ -8,10 +8,12 @@ mod derived;
 #[cfg(feature = "schemars")]
 mod doubts;
 mod losses;
+mod refusals;
 #[cfg(feature = "schemars")]
 mod tensors;
 #[cfg(feature = "schemars")]
 mod versions;
+mod warnings;
 mod written;
 
 use rpcnet::reflection::ServiceDescription;

@@ -36,8 +36,9 @@ mod with_schema {
 #[test]
 fn adding_or_removing_the_derive_is_compatible() {
     let (plain, derived) = (described!(plain::Order), described!(with_schema::Order));
-    assert_eq!((plain.warnings().len(), derived.warnings().len()), (4, 0));
+    assert_eq!((plain.warnings().len(), derived.warnings().len()), (5, 0));
     assert_eq!(plain.breaking_changes(&derived), [""; 0]);
+    assert_eq!(plain.visible_uncertain_changes(&derived), [""; 0], "the lock's test passes");
     assert_eq!(derived.breaking_changes(&plain), [""; 0]);
 }
 
@@ -67,14 +68,17 @@ macro_rules! changes {
 
 #[test]
 fn compares_the_fields_beside_a_tag() {
-    let compatible = changes!(
+    let decodable = changes!(
         { #[serde(tag = "t")] enum T { A, B { x: u8 }, #[serde(other)] Unknown } }
         {
             #[serde(tag = "t")] enum T { A { note: Option<u8> }, B(X), C { y: u8 }, #[serde(other)] Unknown }
             struct X { x: u8 }
         }
     );
-    assert_eq!(compatible, [""; 0]);
+    assert_eq!(
+        decodable,
+        ["`swap response.A.note` is new, so existing clients reset it when they send the value back"]
+    );
     let added = changes!({ #[serde(tag = "t")] enum T { A } } { #[serde(tag = "t")] enum T { A { x: u8 } } });
     assert_eq!(added, ["`swap.value.A.x` is required, but not sent"]);
 }

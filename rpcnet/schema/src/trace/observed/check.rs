@@ -101,14 +101,12 @@ impl Subject<'_> {
     /// Returns the index and the corrected type of each part that does not fit. `owner` names the struct or variant.
     pub(super) fn misfits(&self, owner: &str) -> Vec<(usize, Type)> {
         let misfit = |(index, ty): (usize, &Type)| {
-            let name = match (self.fields, self.fields.named().get(index)) {
-                (_, Some(field)) if field.flattened => return None,
-                (_, Some(field)) => format!("{owner}.{}", field.name),
-                // The entries beside a tag are written as a map, even for `()`.
-                (Fields::Newtype(_), None) if self.is_beside_tag() => return None,
-                (Fields::Newtype(_), None) => owner.to_owned(),
-                (_, None) => format!("{owner}.{index}"),
-            };
+            let is_flattened = self.fields.named().get(index).is_some_and(|field| field.flattened);
+            // The entries beside a tag are written as a map, even for `()`.
+            if is_flattened || matches!(self.fields, Fields::Newtype(_)) && self.is_beside_tag() {
+                return None;
+            }
+            let name = self.fields.part_name(owner, index);
             Some((index, corrected(ty, &place::part(self.fields, index, &self.data)?, self.types, &name)?))
         };
         self.fields.parts().into_iter().enumerate().filter_map(misfit).collect()

@@ -6,21 +6,29 @@
 use super::{
     Observer,
     given::{ATTEMPTS, Builder, Replacements, Style},
-    owner_name,
+    masks, owner_name,
     place::{Place, is_later_untagged, written_name},
     subject::Subject,
     variant_of,
+    written::Written,
 };
-use crate::{EnumRepresentation, Field, Fields, OTHER_VARIANTS, TypeDefinition, Variant, trace::probe::UNKNOWN};
+use crate::{
+    EnumRepresentation, Field, Fields, OTHER_VARIANTS, Primitive, Type, TypeDefinition, Variant,
+    names::short_name,
+    trace::{
+        loss::{Loss, LossKind, Owner},
+        probe::UNKNOWN,
+    },
+};
 
 impl Observer<'_> {
     /// Lists the losses of a struct or variant that was observed.
     pub(super) fn list_lost_parts(&mut self, place: &Place<'_>, name: &str, index: usize) {
         let losses = self.lost_parts(place, name, index).unwrap_or_default();
-        self.add_losses(name, losses);
+        self.add_losses(losses);
     }
 
-    fn lost_parts(&self, place: &Place<'_>, name: &str, index: usize) -> Option<Vec<String>> {
+    fn lost_parts(&self, place: &Place<'_>, name: &str, index: usize) -> Option<Vec<Loss>> {
         let definition = self.types.get(name)?;
         if !place.is_clear(self.types) || is_later_untagged(definition, index) {
             return None;
@@ -34,15 +42,25 @@ impl Observer<'_> {
         }
         let owner = owner_name(name, variant);
         let fields = subject.fields.named().iter().enumerate();
-        let mut losses: Vec<_> = fields.filter_map(|(index, field)| subject.loss(&owner, index, field)).collect();
+        let mut losses: Vec<_> = fields.filter_map(|(index, field)| subject.loss(name, &owner, index, field)).collect();
         let written_only = details.map_or(&[][..], |details| &details.written_only);
-        losses.extend(subject.unread(written_only).map(|field| never_read(&format!("{owner}.{field}"))));
+        losses.extend(subject.unread(written_only).map(|field| subject.unread_loss(name, &owner, field)));
+        // With `#[serde(from)]` or `into`, a field that only one of the two structs has may be converted.
+        let is_traced = self.traced_data(name, index).is_some_and(|fields| *fields != Fields::Opaque);
+        if is_traced && subject.data.notes().is_some_and(|notes| !is_same_name(name, notes.name)) {
+            losses.iter_mut().for_each(|loss| loss.kind = LossKind::Noted);
+        }
+        // The field that contains a newtype lists its mask.
+        if !matches!(definition, TypeDefinition::Struct(Fields::Newtype(_))) {
+            let masked = subject.masked_parts(&owner).into_iter();
+            losses.extend(masked.map(|part| masks::loss(Owner::Type(name.to_owned()), part)));
+        }
         if let Some(((tagging, _), Variant { written_as: Some(written), fields, .. })) =
             variant.zip(variants.get(index))
         {
             let read_back = Subject::new(place, self.types, Some((tagging, written)), fields);
             if read_back.is_none_or(|read_back| read_back.tag != subject.tag) {
-                losses.push(renamed(&owner, written));
+                losses.push(loss(name, owner, LossKind::Noted, |part| renamed(part, written)));
             }
         }
         Some(losses)
@@ -58,8 +76,8 @@ impl Observer<'_> {
         });
         let skipped = unobserved.filter_map(|(_, one)| self.skipped_variant(place, tagging, &one.name, &one.fields));
         let skipped = skipped.filter(|path| other().as_ref() != Some(path));
-        let losses = skipped.map(|path| unwritable(&path.replace("::", "."))).collect();
-        self.add_losses(name, losses);
+        let losses = skipped.map(|path| loss(name, path.replace("::", "."), LossKind::Noted, unwritable)).collect();
+        self.add_losses(losses);
     }
 
     /// Returns the path in Rust of the variant that is read with this name, if serde refuses to write it.
@@ -77,24 +95,38 @@ impl Observer<'_> {
         written?.err()?.skipped_variant().map(str::to_owned)
     }
 
-    fn add_losses(&mut self, name: &str, losses: Vec<String>) {
+    fn add_losses(&mut self, losses: Vec<Loss>) {
         for loss in losses {
-            let listed = &mut self.types.details.entry(name.to_owned()).or_default().losses;
-            if !listed.contains(&loss) {
-                listed.push(loss);
+            if !self.losses.contains(&loss) {
+                self.losses.push(loss);
             }
         }
     }
 }
 
 impl Subject<'_> {
-    /// Returns the sentence for a field that the type reads, if its value does not arrive.
-    fn loss(&self, owner: &str, index: usize, field: &Field) -> Option<String> {
-        let part = format!("{owner}.{}", field.name);
+    /// Returns the loss of a field that the type `name` reads, if its value does not arrive.
+    fn loss(&self, name: &str, owner: &str, index: usize, field: &Field) -> Option<Loss> {
+        let part = || format!("{owner}.{}", field.name);
         match &field.written_as {
-            Some(written) => (!self.reads_as(index, written)?).then(|| renamed(&part, written)),
-            None => (field.never_written && self.has_no_condition(index, field)).then(|| never_written(&part, field)),
+            Some(written) => {
+                let kind = if field.optional { LossKind::Misnamed } else { LossKind::Noted };
+                (!self.reads_as(index, written)?).then(|| loss(name, part(), kind, |part| renamed(part, written)))
+            }
+            None => {
+                let kind =
+                    if field.ty == Type::Primitive(Primitive::Unit) { LossKind::Noted } else { LossKind::Unwritten };
+                let is_lost = field.never_written && self.has_no_condition(index, field);
+                is_lost.then(|| loss(name, part(), kind, |part| never_written(part, field)))
+            }
         }
+    }
+
+    /// Returns the loss of an entry that the type `name` writes and does not read.
+    fn unread_loss(&self, name: &str, owner: &str, entry: &str) -> Loss {
+        let is_unit = matches!(self.data.get(entry), Some(Written::Scalar(Type::Primitive(Primitive::Unit), _)));
+        let kind = if is_unit || self.computes(entry) { LossKind::Noted } else { LossKind::Unread };
+        loss(name, format!("{owner}.{entry}"), kind, never_read)
     }
 
     /// Returns whether a field that no sample contained lacks `skip_serializing_if`.
@@ -120,6 +152,16 @@ impl Subject<'_> {
         let is_read = move |name: &str| fields.iter().any(|field| field.is_named(name) || written_name(field) == name);
         written.chain(skipped.filter(move |_| are_known)).filter(move |name| !is_read(name))
     }
+}
+
+/// Returns whether the described type `name` is the one that calls itself `written`.
+fn is_same_name(name: &str, written: &str) -> bool {
+    name == written || short_name(name).strip_prefix(written).is_some_and(|rest| !rest.starts_with(char::is_alphabetic))
+}
+
+/// Returns a loss within the type `name`.
+fn loss(name: &str, part: String, kind: LossKind, sentence: impl FnOnce(&str) -> String) -> Loss {
+    Loss { owner: Owner::Type(name.to_owned()), sentence: sentence(&part), part, kind }
 }
 
 fn never_written(part: &str, field: &Field) -> String {

@@ -4,7 +4,7 @@
 //! and serialized again (`written`). The result shows which fields are left out or renamed (`subject`), and the exact
 //! types of the parts that were derived from a JSON Schema (`refine`), because serde uses no buffer when it serializes.
 //! Parts whose values do not survive this trip become opaque (`check`). Fields and variants that are only
-//! written or only read are listed (`losses`).
+//! written or only read are listed (`losses`), and so are texts that are written as a placeholder (`masks`).
 //!
 //! If no value of a type can be created, for example because it validates a text, all its optional fields are taken to
 //! be omitted, and to tell a missing value from `None`.
@@ -12,6 +12,7 @@
 mod check;
 mod given;
 mod losses;
+mod masks;
 mod place;
 mod refine;
 mod subject;
@@ -33,7 +34,10 @@ use self::{
     place::{Place, is_later_untagged},
     subject::Subject,
 };
-use super::probe::UNKNOWN;
+use super::{
+    loss::{Loss, Owner},
+    probe::UNKNOWN,
+};
 use crate::{
     Definitions, EnumRepresentation, Field, Fields, MethodDescription, OTHER_VARIANTS, ServiceDescription, Type,
     TypeDefinition, TypeDetails, Variant, names::unused,
@@ -63,14 +67,22 @@ impl DerefMut for Types {
 }
 
 /// Completes `service`, of which `traced` is the part that tracing has found. `round_trips` has an entry for each of
-/// its [roots](ServiceDescription::roots).
-pub(super) fn complete(service: &mut ServiceDescription, traced: &ServiceDescription, round_trips: &[RoundTrip]) {
+/// its [roots](ServiceDescription::roots). Returns the parts that cannot cross a call.
+pub(super) fn complete(
+    service: &mut ServiceDescription,
+    traced: &ServiceDescription,
+    round_trips: &[RoundTrip],
+) -> Vec<Loss> {
+    let mut losses = Vec::new();
     let mut types = Types { definitions: mem::take(&mut service.types), details: mem::take(&mut service.type_details) };
     let roots = service.roots_mut().zip(traced.roots()).zip(traced.methods.iter().flat_map(root_names));
-    for (((ty, traced), name), &round_trip) in roots.zip(round_trips) {
+    for (((ty, traced), (name, owner)), &round_trip) in roots.zip(round_trips) {
         let place = Place { root: ty, round_trip, path: Vec::new() };
         let write = |attempt| place.write(&types, attempt, Builder::new(&types, attempt).value(ty, Style::FILLED)?);
         let Some(written) = (0..ATTEMPTS).find_map(write) else { continue };
+        if masks::is_masked(ty, &written, &types) {
+            losses.push(masks::loss(owner, name.clone()));
+        }
         if ty != traced {
             refine::refine(ty, &written, &types);
         }
@@ -81,8 +93,13 @@ pub(super) fn complete(service: &mut ServiceDescription, traced: &ServiceDescrip
     let places =
         service.roots().zip(round_trips).map(|(root, &round_trip)| Place { root, round_trip, path: Vec::new() });
     let mut places: VecDeque<_> = places.collect();
-    let mut observer =
-        Observer { types: &mut types, traced: &traced.types, observed: BTreeSet::new(), corrections: Vec::new() };
+    let mut observer = Observer {
+        types: &mut types,
+        traced: &traced.types,
+        observed: BTreeSet::new(),
+        corrections: Vec::new(),
+        losses,
+    };
     // A type is observed before its parts, because finding a part needs the name with which it is written.
     while let Some(place) = places.pop_front() {
         if place.path.len() < DEPTH_MAX {
@@ -91,16 +108,17 @@ pub(super) fn complete(service: &mut ServiceDescription, traced: &ServiceDescrip
     }
     observer.list_unobserved();
     observer.assume_omitted();
+    let losses = mem::take(&mut observer.losses);
     observer.apply_corrections();
     service.types = types.definitions;
     service.type_details = types.details;
+    losses
 }
 
-/// Returns a name for each of the method's [parts](MethodDescription::parts).
-fn root_names(method: &MethodDescription) -> Vec<String> {
-    let arguments = method.arguments.iter().map(|argument| argument.name.as_str());
-    let parts = arguments.chain(method.requests.as_ref().map(|_| "requests")).chain(["response", "error"]);
-    parts.map(|part| format!("{}.{part}", method.name)).collect()
+/// Returns the name and the owner of each of the method's [parts](MethodDescription::parts).
+fn root_names(method: &MethodDescription) -> impl Iterator<Item = (String, Owner)> {
+    let owners = method.request_parts().map(|_| Owner::Request).chain([Owner::Response, Owner::Response]);
+    method.part_names().zip(owners)
 }
 
 /// The result of checking a struct or variant. It is applied last, because no value of an opaque part can be created.
@@ -119,6 +137,7 @@ struct Observer<'a> {
     /// The structs and variants of which a value was written: the name of the type, and the index of the variant.
     observed: BTreeSet<(String, usize)>,
     corrections: Vec<Correction>,
+    losses: Vec<Loss>,
 }
 
 impl<'a> Observer<'a> {

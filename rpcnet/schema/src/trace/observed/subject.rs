@@ -149,6 +149,29 @@ impl<'a> Subject<'a> {
         indices.iter().copied().filter(|index| !accepted.contains_key(index)).collect()
     }
 
+    /// Returns the index and the written value of each part of which the type accepts a value.
+    pub(super) fn filled_parts(&self) -> Vec<(usize, Written)> {
+        let indices = Vec::from_iter(0..self.fields.parts().len());
+        let part = |index, data: &Written| Some((index, place::part(self.fields, index, data)?));
+        if self.style == Style::FILLED {
+            return indices.into_iter().filter_map(|index| part(index, &self.data)).collect();
+        }
+        self.each_with(&indices, Some(Style::FILLED))
+            .into_iter()
+            .filter_map(|(index, data)| part(index, &data))
+            .collect()
+    }
+
+    /// Returns whether the entry `name` is computed from the fields that the type reads.
+    pub(super) fn computes(&self, name: &str) -> bool {
+        let differs = |data: &Written| data.get(name) != self.data.get(name);
+        // A default such as the current time differs even for the same values.
+        let is_repeatable = self.write(Replacements::new()).is_some_and(|(_, data)| !differs(&data));
+        let indices = Vec::from_iter(0..self.fields.parts().len());
+        let varies = |style| self.each_with(&indices, Some(style)).values().any(|data| differs(data));
+        is_repeatable && [Style::OTHER, Style::EMPTY].into_iter().any(varies)
+    }
+
     /// Sets the names with which `fields` are written, whether they can be missing, and what that means.
     pub(super) fn observe_names(&self, fields: &mut [Field]) {
         if !matches!(self.data, Written::Map(..)) {
