@@ -71,6 +71,10 @@ fn all() -> impl Iterator<Item = &'static Known> {
 }
 
 pub(crate) fn without_qualifier(name: &str) -> &str {
+    // Few names have a qualifier, and this runs for each text that a sample writes.
+    if !name.ends_with(')') {
+        return name;
+    }
     let qualifiers = all().map(|known| known.qualifier).filter(|qualifier| !qualifier.is_empty());
     qualifiers.chain([CUSTOM, OR_NUMBER]).find_map(|qualifier| name.strip_suffix(qualifier)).unwrap_or(name)
 }
@@ -93,13 +97,15 @@ impl Known {
 
 /// Returns the formats that the type with this full path and this short name can have.
 pub(crate) fn formats<'a>(path: &'a str, name: &'a str) -> impl Iterator<Item = &'static Known> + 'a {
-    all().filter(move |known| path.split("::").next() == Some(known.origin) && known.has_name(name))
+    let origin = path.split_once("::").map(|(origin, _)| origin);
+    all().filter(move |known| origin == Some(known.origin) && known.has_name(name))
 }
 
 /// Returns a type that has none of the known formats.
 pub(crate) fn unknown(name: &str) -> Type {
     let name = without_qualifier(name);
-    let qualifier = if all().any(|known| known.has_name(name)) { CUSTOM } else { "" };
+    let without_arguments = name.split('<').next();
+    let qualifier = if all().any(|known| without_arguments == Some(known.name)) { CUSTOM } else { "" };
     Type::Text(format!("{name}{qualifier}"))
 }
 
