@@ -1,6 +1,6 @@
 //! Decides whether an error is the failure of a worker. This module performs no IO.
 
-use rpcnet::{ErrorClass, ErrorKind, RpcError};
+use rpcnet::{ErrorClass, ErrorKind, Executed, RpcError};
 
 use crate::balance::CallOutcome;
 
@@ -22,6 +22,8 @@ pub(super) fn outcome_of(error: &RpcError) -> CallOutcome {
         | ErrorKind::Serialization
         | ErrorKind::Unauthenticated
         | ErrorKind::UnknownMethod => CallOutcome::ErrorResponse,
+        // The worker does not support what the call requires, such as JSON.
+        ErrorKind::Protocol if error.executed() == Executed::No => CallOutcome::ErrorResponse,
         // The director keeps the statistics of its own workers.
         _ if error.is_behind_director() => CallOutcome::ErrorResponse,
         _ => CallOutcome::Failure,
@@ -36,8 +38,6 @@ pub(super) fn is_failure_after_start(error: &RpcError) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use rpcnet::Executed;
-
     use super::*;
 
     #[test]
@@ -48,6 +48,9 @@ mod tests {
         assert_eq!(outcome_of(ErrorKind::DeadlineExceeded), CallOutcome::Failure);
         assert_eq!(outcome_of(ErrorKind::Internal), CallOutcome::Failure);
         assert_eq!(outcome_of(ErrorKind::Draining), CallOutcome::Overloaded);
+        assert_eq!(outcome_of(ErrorKind::Protocol), CallOutcome::Failure);
+        let unsupported = RpcError::of_channel(ErrorKind::Protocol, Executed::No, "test");
+        assert_eq!(super::outcome_of(&unsupported), CallOutcome::ErrorResponse);
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::{borrow::Cow, mem};
 
 use rpcnet::{
     __internal::{attempts::Failure, channel::AnyCall},
-    ErrorClass, ErrorKind, Executed,
+    ErrorClass, ErrorKind,
 };
 
 use super::{
@@ -102,14 +102,10 @@ impl<'a> Tracker<'a> {
     /// Records the failure of a unary call.
     pub(super) fn on_failure(&mut self, Failure { error, response, .. }: &Failure) {
         let now = self.channel.shared().now();
-        match (response, error.kind(), error.executed()) {
+        match (response, error.kind()) {
             _ if !self.is_open() => {}
-            (Some(response), ErrorKind::Application, _) => {
+            (Some(response), ErrorKind::Application) => {
                 self.end(self.answered_at(), outcome_of(error), AttemptResult::Responded, response.error_class());
-            }
-            // The worker does not support what the call requires.
-            (Some(_), ErrorKind::Protocol, Executed::No) => {
-                self.end(now, CallOutcome::ErrorResponse, AttemptResult::Failed(error), None);
             }
             _ => {
                 if response.is_none() {
