@@ -181,5 +181,5 @@ pub(crate) fn client<C: Channel>(state: &State<C>, head: &Parts) -> Result<JsonC
     if let Some(OfLayers(extensions)) = head.extensions.get() {
         channel = channel.on_behalf(Behalf::Extension(extensions));
     }
-    Ok(JsonClient::new(channel).with_raw_errors().with_metadata(metadata))
+    Ok(JsonClient::new(channel).forwarding().with_raw_errors().with_metadata(metadata))
 }

@@ -74,6 +74,7 @@ impl<C: Channel> Call<C> {
             ),
             response_metadata: Some(response_metadata.clone()),
             is_idempotent: method.description().idempotent,
+            is_forwarded: true,
         };
         let arguments_memory = Charge::empty(&exchange.memory);
         Ok(Self {

@@ -1,19 +1,16 @@
 //! The typed calls of generated clients.
 
-use std::{future::Future, sync::Arc, time::Duration};
+use std::{future::Future, time::Duration};
 
 use super::{
     AnyChannel, Channel, RawResponseStream, StreamingCallResult, encoded,
     responses::ConvertError,
     resume::{Resume, TypedPosition},
-    settings::{ApplicationErrors, CallSettings, Opening},
+    settings::{CallSettings, Opening},
 };
 use crate::{
-    CallError, CallResult, CapturedMetadata, Metadata, Method, MethodResult, Requests, ResponseStream, RpcError,
-    call::{
-        ArgumentsOf, CalledSchema, Callee, Encode, MessageQueue, OutputOf, RequestOf, RequestTypes, Signature,
-        WireOutcome,
-    },
+    CallResult, CapturedMetadata, Metadata, Method, MethodResult, Requests, ResponseStream, RpcError,
+    call::{ArgumentsOf, CalledSchema, Callee, Encode, OutputOf, RequestOf, RequestTypes, Signature, WireOutcome},
     wire::{self, Arguments, Body, Encoding, ReceivedLists, SentArguments, StandsFor, ValueMemory},
 };
 
@@ -30,25 +27,6 @@ impl<C: Channel> Caller<C> {
     /// Creates a caller with the default settings.
     pub fn new(channel: C) -> Self {
         Self { channel, settings: CallSettings::default() }
-    }
-
-    /// Creates the caller for a forwarded call, which leaves the errors of handlers encoded.
-    pub(crate) fn forwarding(
-        channel: C,
-        timeout: Option<Duration>,
-        metadata: CapturedMetadata,
-        forwarded_user: Option<Arc<str>>,
-        forwarded_requests: Option<Arc<MessageQueue>>,
-    ) -> Self {
-        let settings = CallSettings {
-            timeout,
-            metadata: None,
-            response_metadata: Some(metadata),
-            errors: ApplicationErrors::Encoded,
-            forwarded_user,
-            forwarded_requests,
-        };
-        Self { channel, settings }
     }
 
     /// Sets the timeout of each call.
@@ -265,11 +243,7 @@ impl<C: Channel> Caller<C> {
             },
             Err(error) => error,
         };
-        let error = error.in_call(method.full_name());
-        Err(match self.settings.errors {
-            ApplicationErrors::Decoded => R::typed_error(error, limits, register),
-            ApplicationErrors::Encoded => CallError::Rpc(error),
-        })
+        Err(R::typed_error(error.in_call(method.full_name()), limits, register))
     }
 
     /// Converts the result of a call that returns a stream into the result of a typed call.
@@ -277,12 +251,8 @@ impl<C: Channel> Caller<C> {
         &self,
         responses: Result<RawResponseStream, RpcError>,
     ) -> StreamingCallResult<OutputOf<S, METHOD>> {
-        let convert: ConvertError<_> = match self.settings.errors {
-            ApplicationErrors::Decoded => {
-                |error, limits| OutputOf::<S, METHOD>::typed_error(error, limits, S::register_errors)
-            }
-            ApplicationErrors::Encoded => |error, _| CallError::Rpc(error),
-        };
+        let convert: ConvertError<_> =
+            |error, limits| OutputOf::<S, METHOD>::typed_error(error, limits, S::register_errors);
         let limits = self.channel.properties().response_limits();
         ResponseStream::new(responses, OutputOf::<S, METHOD>::decode_value, limits, convert)
     }

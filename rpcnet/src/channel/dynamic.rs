@@ -29,6 +29,8 @@ pub struct CallOptions {
     pub response_metadata: Option<CapturedMetadata>,
     /// Whether a call that may have run can be retried.
     pub is_idempotent: bool,
+    /// Whether a gateway makes the call for one of its clients, which must not share the state of a connection.
+    pub is_forwarded: bool,
 }
 
 /// Calls a method by its name, with the retries and resumptions of a typed client. The errors of handlers stay encoded.
@@ -69,6 +71,7 @@ impl<'a, C: Channel> DynamicClient<'a, C> {
         let timeout = timeout.unwrap_or_else(|| self.default_timeout());
         let mut call = UnaryCall::new(Callee::named(self.name, self.encoding), timeout, metadata.clone());
         call.idempotent = *is_idempotent;
+        call.is_forwarded = self.options.is_forwarded;
         let response = self.channel.unary(&call, &mut Raw(arguments.into())).await.and_then(|response| {
             CapturedMetadata::store(response_metadata, response.metadata.as_deref());
             response.into_result()
@@ -143,6 +146,7 @@ impl<'a, C: Channel> DynamicClient<'a, C> {
         let mut call = StreamingCall::new(callee, *timeout, self.default_timeout(), metadata.clone());
         call.response_metadata.clone_from(response_metadata);
         call.idempotent = *is_idempotent;
+        call.is_forwarded = self.options.is_forwarded;
         call
     }
 

@@ -126,6 +126,13 @@ impl<C: Channel> JsonClient<C> {
         Self { options: CallOptions { is_idempotent, ..self.options.clone() }, ..self.clone() }
     }
 
+    /// Returns the client of a gateway, whose calls have no [`connection_data`](crate::Context::connection_data).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn forwarding(self) -> Self {
+        Self { options: CallOptions { is_forwarded: true, ..self.options }, ..self }
+    }
+
     /// Returns a client for methods with the option [`resume`](macro@crate::service#resumable-streams), which names
     /// `argument`, and optionally a `cursor`. It resumes their streams like a typed client.
     #[must_use]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::value::RawValue;
 
-use super::resume::{NextRequest, Position};
+use super::resume::{NextRequest, Position, is_renamed};
 use crate::{ErrorKind, Executed, RpcError};
 
 /// The source of the value with which a stream continues after an item.
@@ -36,17 +36,11 @@ impl JsonPosition {
             }
             Self::Cursor(field) => {
                 let fields: BTreeMap<String, &RawValue> = serde_json::from_str(item).ok()?;
-                let is_renamed = |name: &str| letters(name).eq(letters(field));
-                let renamed = || fields.iter().find(|(name, _)| is_renamed(name)).map(|(_, value)| value);
+                let renamed = || fields.iter().find(|(name, _)| is_renamed(name, field)).map(|(_, value)| value);
                 fields.get(field).or_else(renamed).map(|value| value.get().to_owned())
             }
         }
     }
-}
-
-/// Returns the part of a name that `#[serde(rename_all)]` does not change.
-fn letters(name: &str) -> impl Iterator<Item = char> {
-    name.chars().filter(|letter| !matches!(letter, '_' | '-')).flat_map(char::to_lowercase)
 }
 
 /// The names with which a method is declared as resumable.

@@ -29,7 +29,7 @@ pub(crate) trait PushRequests: Send {
     fn poll_push(self: Pin<&mut Self>, cx: &mut Context<'_>, sink: &mut RequestSink) -> Poll<Option<Pushed>>;
 }
 
-type Pushed = Result<(), RpcError>;
+pub(crate) type Pushed = Result<(), RpcError>;
 
 /// Hides the type of `requests`, which are encoded with `encode`.
 pub(crate) fn encoded<'a, T: 'a>(requests: impl Requests<T>, encode: EncodeRequest<T>) -> AnyRequests<'a> {

@@ -77,6 +77,14 @@ impl<F: Clone> ResumeCursor<F> for Option<F> {
     }
 }
 
+/// Returns whether `#[serde(rename_all)]` can make `name` of `field`.
+pub(super) fn is_renamed(name: &str, field: &str) -> bool {
+    fn letters(name: &str) -> impl Iterator<Item = char> {
+        name.chars().filter(|letter| !matches!(letter, '_' | '-')).flat_map(char::to_lowercase)
+    }
+    letters(name).eq(letters(field))
+}
+
 /// The arguments of a resumable stream with items of the type `T`.
 pub(super) trait Position<T>: NextRequest {
     /// Records that the caller has received `item`. Returns `false` if the arguments cannot express the next position.

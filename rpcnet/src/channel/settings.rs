@@ -22,19 +22,16 @@ pub(super) struct CallSettings {
     pub(super) timeout: Option<Duration>,
     pub(super) metadata: Option<Metadata>,
     pub(super) response_metadata: Option<CapturedMetadata>,
-    pub(super) errors: ApplicationErrors,
-    pub(super) forwarded_user: Option<Arc<str>>,
-    pub(super) forwarded_requests: Option<Arc<MessageQueue>>,
+    /// `None` unless a director makes the calls.
+    pub(super) forwarding: Option<Forwarding>,
 }
 
-/// The form in which typed calls return the errors of handlers.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum ApplicationErrors {
-    /// As [`CallError::Application`](crate::CallError::Application).
-    #[default]
-    Decoded,
-    /// As [`CallError::Rpc`](crate::CallError::Rpc), which keeps the class that the server has sent.
-    Encoded,
+/// The caller of a call that a director forwards.
+#[derive(Clone, Debug)]
+pub(super) struct Forwarding {
+    pub(super) user: Option<Arc<str>>,
+    /// The queue of its requests, if the call has a stream of them.
+    pub(super) requests: Option<Arc<MessageQueue>>,
 }
 
 /// Appends the encoded arguments of a call to a buffer.
@@ -52,8 +49,9 @@ impl CallSettings {
         let timeout = self.timeout.or(callee.method.and_then(Method::default_timeout));
         let timeout = timeout.unwrap_or_else(|| channel.properties().default_timeout());
         let mut call = UnaryCall::new(callee, timeout, self.metadata.clone());
-        if self.is_forwarding() {
-            call.forwarded_user.clone_from(&self.forwarded_user);
+        if let Some(forwarding) = &self.forwarding {
+            call.is_forwarded = true;
+            call.forwarded_user.clone_from(&forwarding.user);
             call.paced_by = Context::pacing_responses();
         }
         let mut waiting = WaitingCall::new(&call);
@@ -86,9 +84,10 @@ impl CallSettings {
         let properties = channel.properties();
         let mut call = StreamingCall::new(callee, self.timeout, properties.default_timeout(), self.metadata.clone());
         call.response_metadata.clone_from(&self.response_metadata);
-        call.forwarded_user.clone_from(&self.forwarded_user);
-        call.forwarded_requests.clone_from(&self.forwarded_requests);
-        if self.is_forwarding() {
+        if let Some(forwarding) = &self.forwarding {
+            call.is_forwarded = true;
+            call.forwarded_user.clone_from(&forwarding.user);
+            call.forwarded_requests.clone_from(&forwarding.requests);
             call.pacing = Context::current().and_then(|forwarded| forwarded.pacing());
         }
         if self.is_forwarding() && call.deadline.is_none() && properties.timeout.is_none() {
@@ -109,7 +108,7 @@ impl CallSettings {
     }
 
     fn is_forwarding(&self) -> bool {
-        self.errors == ApplicationErrors::Encoded
+        self.forwarding.is_some()
     }
 }
 
@@ -117,7 +116,7 @@ impl CallSettings {
 pub(super) struct Opening {
     call: StreamingCall,
     /// The encoded arguments.
-    first: Vec<u8>,
+    pub(super) first: Vec<u8>,
 }
 
 impl Opening {

@@ -72,6 +72,11 @@ impl RequestSink {
         Self { target, lists: SentLists::new(encoding), message_bytes_max: usize::MAX }
     }
 
+    /// Returns whether the call may have rows. Only valid while no request has been encoded with them.
+    pub(super) fn accepts_rows(&self) -> bool {
+        self.lists.has_room()
+    }
+
     /// Returns the means to tell whether the handler still reads.
     pub(super) fn progress(&self) -> ReadProgress {
         match &self.target {

@@ -130,6 +130,11 @@ impl<'a> Starter<'a> {
         if let Some(extensions) = extensions {
             self.context.set_extensions(extensions);
         }
+        if admitted.is_forwarded
+            && let Some(context) = self.context.last()
+        {
+            context.set_forwarded();
+        }
         if pacing.is_some() || route.workers.is_some() {
             self.describe_caller(route, pacing);
         }

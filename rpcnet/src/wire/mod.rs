@@ -41,6 +41,9 @@ pub(crate) use codec::{
     Scratch, SentArguments, SentLists, StandsFor, ValueMemory, compress, copy_if_small, decode, decode_argument,
     decode_limited, decode_response, decompress, encode, encode_as, encode_item, item_decoder, lend, original_bytes,
 };
+pub(crate) use codec::{defines_lists, find_field, is_container, with_field, without_rows};
+#[cfg(feature = "json")]
+pub(crate) use codec::{from_json, has_other_keys, to_json};
 #[cfg(feature = "reflection")]
 pub(crate) use error::INCOMPATIBLE_VERSION;
 pub(crate) use error::executed_by;

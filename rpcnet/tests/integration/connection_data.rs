@@ -67,3 +67,24 @@ async fn each_connection_has_a_value_that_ends_with_it() -> Result<(), Box<dyn s
     }
     Ok(())
 }
+
+#[cfg(feature = "json")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn forwarded_calls_have_none_of_their_connection() -> Result<(), Box<dyn std::error::Error>> {
+    struct Counter;
+    impl Daemon for Counter {
+        async fn count(&self) -> Option<u32> {
+            Some(Context::current()?.connection_data(AtomicU32::default)?.fetch_add(1, Ordering::Relaxed) + 1)
+        }
+    }
+    let server = Server::builder(development().build()?).service(DaemonServer::new(Counter)).start().await?;
+    let connection = crate::common::raw_client(&server).await;
+    let director = DaemonClient::new(InProcess::new(DaemonServer::forward(connection.clone())));
+    let gateway = rpcnet::JsonClient::new(connection.clone()).forwarding();
+    for calls in 1..=2 {
+        assert_eq!(director.count().await?, None);
+        assert_eq!(gateway.unary("Daemon.count", "{}").await?, "null");
+        assert_eq!(DaemonClient::new(connection.clone()).count().await?, Some(calls));
+    }
+    Ok(())
+}

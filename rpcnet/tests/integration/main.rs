@@ -57,6 +57,8 @@ mod failures;
 mod fair_shares;
 #[cfg(feature = "json")]
 mod forward;
+#[cfg(feature = "json")]
+mod forward_versions;
 #[cfg(linux)]
 mod handover;
 mod handshakes;

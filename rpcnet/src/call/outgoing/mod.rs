@@ -45,6 +45,8 @@ pub struct UnaryCall {
     pub(crate) interceptors: Option<Arc<AttemptInterceptors>>,
     pub(crate) intercepted_attempts: AttemptCount,
     pub(crate) idempotent: bool,
+    /// Whether a director or a gateway makes the call for another caller.
+    pub(crate) is_forwarded: bool,
     /// The id of the user, if a director forwards the call.
     pub(crate) forwarded_user: Option<Arc<str>>,
     /// The forwarded call that must have memory before a large response is sent.
@@ -90,6 +92,8 @@ pub struct StreamingCall {
     /// If the handler sends a single response, the maximum time between the last request and this response.
     response_timeout: Duration,
     pub(crate) idempotent: bool,
+    /// Whether a director or a gateway makes the call for another caller.
+    pub(crate) is_forwarded: bool,
     /// The id of the user, if a director forwards the call.
     pub(crate) forwarded_user: Option<Arc<str>>,
     /// The number of handlers that wait for this call.
@@ -127,6 +131,10 @@ impl Callee {
     #[inline]
     pub(crate) fn typed(method: &'static Method, schema: CalledSchema) -> Self {
         Self { method_id: method.id(), method: Some(method), schema, encoding: Encoding::Rows }
+    }
+
+    pub(crate) fn with_encoding(self, encoding: Encoding) -> Self {
+        Self { encoding, ..self }
     }
 }
 
@@ -202,6 +210,7 @@ impl UnaryCall {
             interceptors: None,
             intercepted_attempts: AttemptCount::default(),
             idempotent: method.is_some_and(Method::is_idempotent),
+            is_forwarded: false,
             forwarded_user: None,
             paced_by: None,
             depth: Context::depth_of_call(),
@@ -316,6 +325,7 @@ impl StreamingCall {
             depth: Context::depth_of_call(),
             pacing: None,
             forwarded_requests: None,
+            is_forwarded: false,
             forwarded_user: None,
             has_single_response: false,
             keeps_request: false,

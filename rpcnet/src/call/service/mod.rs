@@ -259,24 +259,29 @@ impl EncodedCall {
         }
     }
 
-    /// Returns the arguments and queues of a streaming call, or the reply that rejects it. Waits for the memory of the
-    /// decoded arguments.
-    pub(crate) async fn open<S, const METHOD: usize>(
+    /// Returns the arguments and queues of a streaming call, or the reply that rejects it.
+    fn open<S: Signature<METHOD>, const METHOD: usize>(
         self,
-    ) -> Result<(ArgumentsOf<S, METHOD>, ReservedMemory, CallStreams), Reply>
-    where
-        S: Signature<METHOD>,
-    {
+    ) -> impl Future<Output = Opened<ArgumentsOf<S, METHOD>>> + Send {
+        self.open_with(S::DESCRIPTOR, Self::arguments::<S, METHOD>)
+    }
+
+    /// Opens a streaming call whose arguments `read` returns, and waits for their memory.
+    pub(crate) async fn open_with<A>(
+        self,
+        method: &'static Method,
+        read: impl Fn(&Self) -> Result<(A, ReservedMemory), Reply>,
+    ) -> Opened<A> {
         let mut wait = None;
         let (arguments, reserved) = loop {
-            let refusal = match self.arguments::<S, METHOD>() {
+            let refusal = match read(&self) {
                 Ok(decoded) => break decoded,
                 Err(refusal) => refusal,
             };
             wait = Some(Box::pin(next_attempt(refusal, wait)).await?);
         };
         let streams = self.streams.ok_or_else(|| {
-            let name = S::DESCRIPTOR.full_name();
+            let name = method.full_name();
             let reason = format!("`{name}` is a streaming method, but was called as a unary one");
             Reply::status(Status::MalformedRequest, reason)
         })?;
@@ -284,7 +289,7 @@ impl EncodedCall {
     }
 
     /// Decodes the arguments, or returns the reply that rejects the call.
-    pub(crate) fn arguments<S, const METHOD: usize>(&self) -> Result<(ArgumentsOf<S, METHOD>, ReservedMemory), Reply>
+    fn arguments<S, const METHOD: usize>(&self) -> Result<(ArgumentsOf<S, METHOD>, ReservedMemory), Reply>
     where
         S: Signature<METHOD>,
     {
@@ -294,7 +299,15 @@ impl EncodedCall {
 
     /// Decodes the arguments with these names. Methods with the same types share this function.
     fn decode<A: Arguments>(&self, names: &'static [&'static str]) -> Result<(A, ReservedMemory), Reply> {
-        let decode = |memory: &ValueMemory<'_>| A::decode(names, &self.message, self.encoding, memory);
+        self.counted(|memory| A::decode(names, &self.message, self.encoding, memory))
+    }
+
+    /// Runs `decode` within the memory budget of the caller.
+    #[inline]
+    pub(crate) fn counted<A>(
+        &self,
+        decode: impl FnOnce(&ValueMemory<'_>) -> Result<A, RpcError>,
+    ) -> Result<(A, ReservedMemory), Reply> {
         decode_counted(None, || self.message.len(), decode).map_err(not_decoded)
     }
 
@@ -304,6 +317,9 @@ impl EncodedCall {
         Reply::status(Status::UnknownMethod, "")
     }
 }
+
+/// The arguments of a streaming call with their memory and its queues, or the reply that rejects it.
+type Opened<A> = Result<(A, ReservedMemory, CallStreams), Reply>;
 
 async fn send_items<D: Declared<Result: WireOutcome>, St: Stream<Item = D::Returned>>(
     begun: Result<St, <D::Result as MethodResult>::Error>,

@@ -1,26 +1,37 @@
 //! Passes one call on to a worker, and its response back.
 
 use std::{
+    convert::Infallible,
     pin::Pin,
-    sync::{Arc, OnceLock},
+    sync::Arc,
     task::{self, Poll},
     time::Duration,
 };
 
-use futures::{FutureExt, Stream, StreamExt, TryStreamExt, future::ready};
+use bytes::Bytes;
+use futures::{FutureExt, Stream, StreamExt, future::ready};
 
-use super::{ForwardedReply, failure};
+use super::{
+    ForwardedReply, failure,
+    position::{ForwardedPosition, Item},
+    request::{Items, Request},
+    types::{self, AcceptItems, Advance, MethodTypes},
+};
 use crate::{
-    CallError, CallResult, CapturedMetadata, Channel, Context, EncodedCall, ErrorKind, Executed, Metadata,
-    MethodResult, Reply, Requests, RpcError, Streaming, StreamingCallResult,
+    AnyChannel, CallError, CapturedMetadata, Channel, Context, EncodedCall, ErrorKind, Executed, Metadata,
+    MethodResult, Reply, ResponseStream, RpcError,
     call::{
-        ArgumentsOf, CallStreams, EncodeItem, MessageQueue, OWNER, OutputOf, RequestTypes, SLOT_KEPT_FOR, SendItems,
-        Signature, WireOutcome, ticket_in,
+        ArgumentsOf, CallStreams, Callee, Encode, EncodeItem, OWNER, OutputOf, RequestOf, RequestTypes, ReservedMemory,
+        SLOT_KEPT_FOR, SendItems, Signature, ticket_in,
     },
-    channel::Caller,
-    fallible_requests,
+    channel::{
+        AnyRequests, RawChannel, RawResponseStream, RequestError,
+        responses::DecodeResponse,
+        resume::Resume,
+        settings::{CallSettings, Forwarding, Opening},
+    },
     sys::{sleep, spawn},
-    wire::{self, Encoding, Payload, ResponseLimits, SUPERSEDED, Status},
+    wire::{Body, DecodeItem, Encoding, ResponseLimits, SUPERSEDED, Status, copy_if_small},
 };
 
 /// A call that has arrived, and the channel that it goes to.
@@ -43,25 +54,12 @@ impl<C: Channel> ForwardedCall<C> {
 
     /// Forwards a unary call.
     pub fn unary<S: Signature<METHOD> + 'static, const METHOD: usize>(self) -> ForwardedReply {
-        reply_or_refusal(async move {
-            let relay = Relay::new(&self.call, &self.channel);
-            let (arguments, _reserved) = self.call.arguments::<S, METHOD>()?;
-            // The message keeps a packet buffer allocated.
-            drop(self.call);
-            let response = relay.caller(self.channel).unary::<S, METHOD>(arguments);
-            Ok(relay.reply::<OutputOf<S, METHOD>>(response).await)
-        })
+        self.relay(MethodTypes::of::<S, METHOD>(), Shape::Unary)
     }
 
     /// Forwards a call that returns a stream.
     pub fn server_streaming<S: Signature<METHOD> + 'static, const METHOD: usize>(self) -> ForwardedReply {
-        reply_or_refusal(async move {
-            let relay = Relay::new(&self.call, &self.channel);
-            let (arguments, _reserved, streams) = self.call.open::<S, METHOD>().await?;
-            streams.requests.close();
-            let responses = relay.caller(self.channel).server_streaming::<S, METHOD>(arguments);
-            Ok(relay.stream::<OutputOf<S, METHOD>>(responses, streams).await)
-        })
+        self.relay(MethodTypes::of::<S, METHOD>(), Shape::ServerStreaming(None))
     }
 
     /// Forwards a call that returns a resumable stream. `advance` updates the arguments for an item.
@@ -69,13 +67,7 @@ impl<C: Channel> ForwardedCall<C> {
         self,
         advance: fn(&mut ArgumentsOf<S, METHOD>, &<OutputOf<S, METHOD> as MethodResult>::Ok) -> bool,
     ) -> ForwardedReply {
-        reply_or_refusal(async move {
-            let relay = Relay::new(&self.call, &self.channel);
-            let (arguments, _reserved, streams) = self.call.open::<S, METHOD>().await?;
-            streams.requests.close();
-            let responses = relay.caller(self.channel).resumable::<S, METHOD>(arguments, advance);
-            Ok(relay.stream::<OutputOf<S, METHOD>>(responses, streams).await)
-        })
+        self.relay(MethodTypes::of::<S, METHOD>(), Shape::ServerStreaming(Some(types::advance::<S, METHOD>(advance))))
     }
 
     /// Forwards a call with a stream of requests.
@@ -83,13 +75,7 @@ impl<C: Channel> ForwardedCall<C> {
     where
         S: Signature<METHOD, Types: RequestTypes> + 'static,
     {
-        reply_or_refusal(async move {
-            let mut relay = Relay::new(&self.call, &self.channel);
-            let (arguments, _reserved, streams) = self.call.open::<S, METHOD>().await?;
-            let requests = relay.requests(&streams);
-            let response = relay.caller(self.channel).client_streaming::<S, METHOD, _>(arguments, requests);
-            Ok(relay.reply::<OutputOf<S, METHOD>>(response).await)
-        })
+        self.relay(MethodTypes::of::<S, METHOD>(), Shape::ClientStreaming(types::items::<RequestOf<S, METHOD>>))
     }
 
     /// Forwards a call with a stream of requests that returns a stream.
@@ -97,13 +83,230 @@ impl<C: Channel> ForwardedCall<C> {
     where
         S: Signature<METHOD, Types: RequestTypes> + 'static,
     {
-        reply_or_refusal(async move {
-            let mut relay = Relay::new(&self.call, &self.channel);
-            let (arguments, _reserved, streams) = self.call.open::<S, METHOD>().await?;
-            let requests = relay.requests(&streams);
-            let responses = relay.caller(self.channel).bidirectional::<S, METHOD, _>(arguments, requests);
-            Ok(relay.stream::<OutputOf<S, METHOD>>(responses, streams).await)
-        })
+        self.relay(MethodTypes::of::<S, METHOD>(), Shape::Bidirectional(types::items::<RequestOf<S, METHOD>>))
+    }
+
+    fn relay(self, types: MethodTypes, shape: Shape) -> ForwardedReply {
+        Relay::start(self.call, AnyChannel::new(self.channel), types, shape)
+    }
+}
+
+/// The kind of a method, with the functions that only this kind needs.
+enum Shape {
+    Unary,
+    ServerStreaming(Option<Advance>),
+    ClientStreaming(AcceptItems),
+    Bidirectional(AcceptItems),
+}
+
+/// The state that connects the current call with the call to its worker.
+struct Relay {
+    channel: AnyChannel,
+    types: MethodTypes,
+    /// The encoding of the caller.
+    encoding: Encoding,
+    /// The encoding of the call to the worker, which may get maps in place of rows.
+    worker_encoding: Encoding,
+    response_metadata: CapturedMetadata,
+    /// The error of the caller's stream of requests. `None` if the call has no such stream.
+    request_error: Option<RequestError>,
+}
+
+/// The items of a worker, whose errors stay encoded.
+type WorkerStream = ResponseStream<Item, Infallible>;
+
+impl Relay {
+    fn start(call: EncodedCall, channel: AnyChannel, types: MethodTypes, shape: Shape) -> ForwardedReply {
+        let (encoding, response_metadata) = (call.encoding, CapturedMetadata::new());
+        let relay =
+            Self { channel, types, encoding, worker_encoding: encoding, response_metadata, request_error: None };
+        match shape {
+            Shape::Unary => reply_or_refusal(relay.unary(call)),
+            Shape::ServerStreaming(advance) => reply_or_refusal(relay.server_streaming(call, advance)),
+            Shape::ClientStreaming(accept) => reply_or_refusal(relay.client_streaming(call, accept)),
+            Shape::Bidirectional(accept) => reply_or_refusal(relay.bidirectional(call, accept)),
+        }
+    }
+
+    async fn unary(mut self, call: EncodedCall) -> Result<Reply, Reply> {
+        let (mut request, _reserved) = Request::of(&call, &self.types, self.limits())?;
+        // The message keeps a packet buffer allocated.
+        drop(call);
+        self.worker_encoding = request.encoding;
+        let response = self.settings(None).unary(&self.channel, self.callee(), &mut request).await;
+        drop(request);
+        Ok(self.reply(response.map(Body::into_bytes)))
+    }
+
+    async fn server_streaming(mut self, call: EncodedCall, advance: Option<Advance>) -> Result<Reply, Reply> {
+        let (request, _reserved, streams) = self.accept(call).await?;
+        streams.requests.close();
+        let settings = self.settings(None);
+        let opening = self.open(&settings, request)?;
+        // Only the caller resumes a stream that reaches the worker as JSON.
+        let responses = match advance.filter(|_| !self.passes_json_on()) {
+            None => self.items(opening.server_streaming(&self.channel).await, Item::unchanged),
+            Some(advance) => {
+                let position = ForwardedPosition::new(self.types.method, opening.first.clone(), advance, self.limits());
+                let resume = Resume::new(settings.resumer(self.channel.clone(), &opening), position);
+                let responses = opening.resumable(&self.channel).await;
+                self.items(responses, Item::resumable).map(|items| items.with_resume(resume))
+            }
+        };
+        Ok(self.stream(responses, streams).await)
+    }
+
+    async fn client_streaming(mut self, call: EncodedCall, accept: AcceptItems) -> Result<Reply, Reply> {
+        let (request, _reserved, streams) = self.accept(call).await?;
+        let requests = self.requests(&streams, accept);
+        let opening = self.open(&self.settings(Some(&streams)), request)?;
+        let response = opening.client_streaming(&self.channel, requests).await;
+        Ok(self.reply(response))
+    }
+
+    async fn bidirectional(mut self, call: EncodedCall, accept: AcceptItems) -> Result<Reply, Reply> {
+        let (request, _reserved, streams) = self.accept(call).await?;
+        let requests = self.requests(&streams, accept);
+        let opening = self.open(&self.settings(Some(&streams)), request)?;
+        let responses = self.items(opening.bidirectional(&self.channel, requests).await, Item::unchanged);
+        Ok(self.stream(responses, streams).await)
+    }
+
+    /// Returns the arguments and the queues of a streaming call.
+    async fn accept(&mut self, call: EncodedCall) -> Result<(Request, ReservedMemory, CallStreams), Reply> {
+        let (types, limits) = (self.types, self.limits());
+        let accepted = call.open_with(types.method, move |call| Request::of(call, &types, limits)).await?;
+        self.worker_encoding = accepted.0.encoding;
+        Ok(accepted)
+    }
+
+    /// Describes the streaming call to the worker.
+    fn open(&self, settings: &CallSettings, request: Request) -> Result<Opening, Reply> {
+        let opening = settings.open(&self.channel, self.callee(), &|encoding, out| request.encode(encoding, out));
+        opening.map_err(|error| self.error_reply(error, Executed::No))
+    }
+
+    fn callee(&self) -> Callee {
+        Callee::typed(self.types.method, self.types.schema).with_encoding(self.worker_encoding)
+    }
+
+    /// Returns the limits of the channel to the workers.
+    fn limits(&self) -> ResponseLimits {
+        self.channel.properties().response_limits()
+    }
+
+    /// Returns whether the worker gets JSON, because the call has an argument that the director does not know.
+    fn passes_json_on(&self) -> bool {
+        !matches!(self.worker_encoding, Encoding::MessagePack | Encoding::Rows)
+    }
+
+    #[cfg(feature = "json")]
+    fn converts(&self) -> bool {
+        self.encoding != self.worker_encoding
+    }
+
+    /// Returns settings with the user, the priority and the deadline of the current call, even if the channel's or the
+    /// method's timeout is shorter. `streams` are those of a call with a stream of requests.
+    fn settings(&self, streams: Option<&CallStreams>) -> CallSettings {
+        let context = Context::current();
+        let time_left = context.as_ref().and_then(Context::time_left);
+        let user = context.as_ref().and_then(|context| context.login()?.id.clone());
+        CallSettings {
+            timeout: time_left.map(|left| left - DEADLINE_MARGIN_MAX.min(left / DEADLINE_MARGIN_DIVISOR)),
+            // The call may also wait behind the channel: in a further director, or at the worker.
+            metadata: context.and_then(|context| context.metadata().priority_entry()),
+            response_metadata: Some(self.response_metadata.clone()),
+            forwarding: Some(Forwarding { user, requests: streams.map(|streams| Arc::clone(&streams.requests)) }),
+        }
+    }
+
+    fn requests(&mut self, streams: &CallStreams, accept: AcceptItems) -> AnyRequests<'static> {
+        let accept: DecodeItem<Bytes> =
+            if self.passes_json_on() { |text, _, _| Ok(text.clone()) } else { accept(self.encoding) };
+        Items::boxed(streams, accept, self.limits(), self.request_error.insert(Arc::default()))
+    }
+
+    fn items(
+        &self,
+        responses: Result<RawResponseStream, RpcError>,
+        read: DecodeResponse<Item>,
+    ) -> Result<WorkerStream, RpcError> {
+        ResponseStream::new(responses, read, self.limits(), |error, _| CallError::Rpc(error)).map_err(rpc_error)
+    }
+
+    /// Returns the reply for the worker's single response.
+    fn reply(&self, response: Result<Bytes, RpcError>) -> Reply {
+        add_to_response(&self.response_metadata.get());
+        match response {
+            #[cfg(feature = "json")]
+            Ok(message) if self.converts() => (self.types.json_value)(&message, self.limits()),
+            Ok(message) => Reply::status(Status::Ok, copy_if_small(message)),
+            Err(error) => self.error_reply(error.in_call(self.types.method.full_name()), Executed::No),
+        }
+    }
+
+    /// Sends the items of the worker's stream, and returns the final reply.
+    async fn stream(self, responses: Result<WorkerStream, RpcError>, streams: CallStreams) -> Reply {
+        add_to_response(&self.response_metadata.get());
+        let mut responses = match responses {
+            Ok(responses) => responses,
+            Err(error) => return self.error_reply(error, Executed::No),
+        };
+        if let Some(context) = Context::current() {
+            context.set_awaits_worker(false);
+        }
+        let messages = futures::stream::poll_fn(move |cx| {
+            responses.poll_next_unpin(cx).map_ok(|item| item.into_message(responses.resumptions()))
+        });
+        let items = KeptStream::new(messages, &self.response_metadata.get()).map(|item| match item {
+            #[cfg(feature = "json")]
+            Ok(message) if self.converts() => match (self.types.json_value)(&message, self.limits()) {
+                text if text.is_from_handler() => Ok(text.message.as_slice().to_vec()),
+                failure => Err(failure),
+            },
+            Ok(message) => Ok(message),
+            Err(error) => Err(self.error_reply(rpc_error(error), Executed::Yes)),
+        });
+        let encode: EncodeItem<Result<Vec<u8>, Reply>> = |item, _, out| item.map(|item| out.extend_from_slice(&item));
+        let reply = SendItems::new(items, encode, self.encoding, streams).await;
+        add_to_response(&self.response_metadata.at_end());
+        reply
+    }
+
+    /// Returns the reply for a failed call, which is known to have come as far as `executed`.
+    fn error_reply(&self, error: RpcError, executed: Executed) -> Reply {
+        if let Some(cause) = self.request_error.as_ref().and_then(|error| error.get()) {
+            return Reply::status(cause.status_after_start(), cause.to_string());
+        }
+        match (error.kind(), error.executed()) {
+            _ if error.is_superseded() => Reply::status(Status::Stopped.of_worker(), SUPERSEDED),
+            (ErrorKind::Application, _) => self.application_reply(&error),
+            (ErrorKind::Protocol, Executed::No) if self.passes_json_on() => {
+                let known = self.types.method.arguments();
+                let reason =
+                    format!("cannot decode the arguments: unknown argument: the method has the arguments {known:?}");
+                Reply::status(Status::MalformedRequest, reason)
+            }
+            _ => failure::reply(&error.at_least(executed)),
+        }
+    }
+
+    /// Returns the reply for a worker's encoded error. Its class takes precedence over that of the director's type.
+    fn application_reply(&self, error: &RpcError) -> Reply {
+        let typed = match self.passes_json_on() {
+            true => None,
+            false => (self.types.error)(error.body(), self.limits(), self.encoding),
+        };
+        let class = match typed.as_ref().map(|typed| typed.status) {
+            Some(Status::Application(class)) => class,
+            _ => None,
+        };
+        let status = Status::Application(error.class().or(class));
+        #[cfg(feature = "json")]
+        if self.converts() {
+            return super::json::reply(status, error.body(), typed, self.limits());
+        }
+        Reply::status(status, copy_if_small(error.body().clone()))
     }
 }
 
@@ -111,122 +314,8 @@ fn reply_or_refusal(call: impl Future<Output = Result<Reply, Reply>> + Send + 's
     call.map(|(Ok(reply) | Err(reply))| reply.with_response_metadata()).boxed()
 }
 
-/// The state that connects the current call with the call to its worker.
-struct Relay {
-    /// The encoding of the caller.
-    encoding: Encoding,
-    /// The limits of the channel to the workers.
-    limits: ResponseLimits,
-    response_metadata: CapturedMetadata,
-    /// The error of the caller's stream of requests. `None` if the call has no such stream.
-    request_error: Option<Arc<OnceLock<RpcError>>>,
-    requests: Option<Arc<MessageQueue>>,
-}
-
-impl Relay {
-    fn new(call: &EncodedCall, channel: &impl Channel) -> Self {
-        let limits = channel.properties().response_limits();
-        let response_metadata = CapturedMetadata::new();
-        Self { encoding: call.encoding, limits, response_metadata, request_error: None, requests: None }
-    }
-
-    /// Returns a caller with the user, the priority and the deadline of the current call, even if the channel's or the
-    /// method's timeout is shorter.
-    fn caller<C: Channel>(&self, channel: C) -> Caller<C> {
-        let context = Context::current();
-        let time_left = context.as_ref().and_then(Context::time_left);
-        let timeout = time_left.map(|left| left - DEADLINE_MARGIN_MAX.min(left / DEADLINE_MARGIN_DIVISOR));
-        let user = context.as_ref().and_then(|context| context.login()?.id.clone());
-        let caller = Caller::forwarding(channel, timeout, self.response_metadata.clone(), user, self.requests.clone());
-        // The call may also wait behind the channel: in a further director, or at the worker.
-        match context.and_then(|context| context.metadata().priority_entry()) {
-            Some(priority) => caller.with_metadata(priority),
-            None => caller,
-        }
-    }
-
-    /// Returns the caller's requests. If they fail, the worker's call is cancelled.
-    fn requests<T: Payload + 'static>(&mut self, streams: &CallStreams) -> impl Requests<T> + use<T> {
-        let request_error = Arc::clone(self.request_error.insert(Arc::default()));
-        self.requests = Some(Arc::clone(&streams.requests));
-        let requests = Streaming::<T>::new(streams, wire::item_decoder(self.encoding));
-        fallible_requests(requests.inspect_err(move |error| {
-            request_error.get_or_init(|| error.clone());
-        }))
-    }
-
-    /// Waits for the worker's single response, and returns it as the reply.
-    async fn reply<R: WireOutcome>(self, response: impl Future<Output = CallResult<R>>) -> Reply {
-        let response = response.await;
-        add_to_response(&self.response_metadata.get());
-        match response {
-            Ok(value) => R::from_value(value).into_reply(self.encoding),
-            Err(error) => self.error_reply::<R>(error, Executed::No),
-        }
-    }
-
-    /// Sends the items of the worker's stream, and returns the final reply.
-    async fn stream<R: WireOutcome + 'static>(
-        self,
-        responses: impl Future<Output = StreamingCallResult<R>>,
-        streams: CallStreams,
-    ) -> Reply {
-        let responses = match responses.inspect(|_| add_to_response(&self.response_metadata.get())).await {
-            Ok(responses) => responses,
-            Err(error) => return self.error_reply::<R>(error, Executed::No),
-        };
-        if let Some(context) = Context::current() {
-            context.set_awaits_worker(false);
-        }
-        let encode_value = R::item_encoder::<R>(self.encoding);
-        let items = KeptStream::new(responses, &self.response_metadata.get()).map(|item| match item {
-            Ok(value) => Item::Value(R::from_value(value), encode_value),
-            Err(error) => Item::End(self.error_reply::<R>(error, Executed::Yes)),
-        });
-        let encode: EncodeItem<Item<R>> = |item, lists, out| match item {
-            Item::Value(value, encode) => encode(value, lists, out),
-            Item::End(reply) => Err(reply),
-        };
-        let reply = SendItems::new(items, encode, self.encoding, streams).await;
-        add_to_response(&self.response_metadata.at_end());
-        reply
-    }
-
-    /// Returns the reply for a failed call, which is known to have come as far as `executed`.
-    fn error_reply<R: WireOutcome>(&self, error: CallError<R::Error>, executed: Executed) -> Reply {
-        if let Some(cause) = self.request_error.as_deref().and_then(OnceLock::get) {
-            return Reply::status(cause.status_after_start(), cause.to_string());
-        }
-        match error {
-            CallError::Application(error) => R::error_reply(error, self.encoding),
-            CallError::Rpc(error) if error.is_superseded() => Reply::status(Status::Stopped.of_worker(), SUPERSEDED),
-            CallError::Rpc(error) if error.kind() == ErrorKind::Application => self.application_reply::<R>(&error),
-            CallError::Rpc(error) => failure::reply(&error.at_least(executed)),
-        }
-    }
-
-    /// Returns the reply for a worker's encoded error. Its class takes precedence over that of the error's type.
-    fn application_reply<R: WireOutcome>(&self, error: &RpcError) -> Reply {
-        if R::is_infallible() {
-            // The worker's version of the method has gained an error, which the caller may know.
-            let status = Status::Application(error.class());
-            return match self.encoding {
-                Encoding::MessagePack | Encoding::Rows => Reply::status(status, error.body().clone()),
-                #[cfg(feature = "json")]
-                Encoding::Json => {
-                    Reply::encode_with(status, &|out| crate::wire::convert_json(error.body(), self.limits, out))
-                }
-            };
-        }
-        let mut reply = match R::decode_error(error.body(), self.limits) {
-            Ok(decoded) => R::error_reply(decoded, self.encoding),
-            Err(undecodable) => failure::reply(&undecodable.with_executed(Executed::Yes)),
-        };
-        if let Status::Application(class) = &mut reply.status {
-            *class = error.class().or(*class);
-        }
-        reply
-    }
+fn rpc_error(CallError::Rpc(error): CallError<Infallible>) -> RpcError {
+    error
 }
 
 /// Adds a worker's metadata to the response of the current call.
@@ -237,13 +326,6 @@ fn add_to_response(metadata: &Metadata) {
         // An entry is left out if it does not fit beside the entries of the director's interceptors.
         let _ = context.insert_response_metadata(name, value.clone());
     }
-}
-
-/// An item of a worker's stream.
-enum Item<R> {
-    /// A value, and the function that encodes it for the caller.
-    Value(R, EncodeItem<R>),
-    End(Reply),
 }
 
 /// A worker's stream that outlives an interruption of the current call. Cancelling it would free its slot.

@@ -121,7 +121,12 @@ impl Connection {
         if is_for_own_slot && ticket_in(&metadata).is_some() {
             metadata.to_mut().insert(TICKET_ONLY, "")?;
         }
-        let fields = self.request_fields(call.schema, &metadata, call.encoding, call.forwarded_user.clone())?;
+        let fields = self.request_fields(
+            call.schema,
+            &metadata,
+            call.encoding,
+            (call.is_forwarded, call.forwarded_user.clone()),
+        )?;
         call.timeline.sent();
         let time_left_ms = call.time_left_ms().ok_or_else(expired_unsent)?;
         let encoding = fields.encoding;

@@ -191,7 +191,12 @@ impl Connection {
         waker: &Waker,
     ) -> Result<Submitted<'a>, RpcError> {
         let time_left_ms = call.time_left_ms(now).ok_or_else(expired_unsent)?;
-        let mut fields = self.request_fields(call.schema, metadata, call.encoding, call.forwarded_user.clone())?;
+        let mut fields = self.request_fields(
+            call.schema,
+            metadata,
+            call.encoding,
+            (call.is_forwarded, call.forwarded_user.clone()),
+        )?;
         fields.depth = call.depth;
         fields.pacing = call.paced_by.as_ref().and_then(Context::pacing);
         if let Some(message) = request.large() {

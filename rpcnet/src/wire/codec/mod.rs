@@ -28,6 +28,9 @@ mod number_text;
 mod payload;
 mod scratch;
 mod spare;
+#[cfg(feature = "json")]
+mod transcode;
+mod untyped;
 mod validation;
 mod value_memory;
 
@@ -45,6 +48,9 @@ pub(crate) use scratch::Scratch;
 #[cfg(qmux)]
 pub(crate) use spare::Spare;
 pub(crate) use spare::lend;
+#[cfg(feature = "json")]
+pub(crate) use transcode::{from_json, has_other_keys, to_json};
+pub(crate) use untyped::{defines_lists, find_field, is_container, with_field, without_rows};
 pub(crate) use value_memory::{ResponseLimits, ValueMemory};
 
 use std::any::type_name;

@@ -576,6 +576,8 @@ impl RpcError {
         let is_data = match status {
             Status::Stopped => detail == crate::wire::proto::SUPERSEDED,
             Status::Overloaded => detail == crate::wire::proto::BUDGET_FULL,
+            Status::MalformedRequest => true,
+            Status::RefusedLate(refusal) => refusal == Status::MalformedRequest.byte(),
             _ => kind == Kind::DeadlineExceeded,
         };
         if is_data {
@@ -630,7 +632,7 @@ impl RpcError {
     }
 
     /// Returns the server's report on how the time was spent, if the error is an [`ErrorKind::DeadlineExceeded`] from
-    /// the server. The error's message also contains the report.
+    /// the server, or its reason for refusing a malformed request. The error's message also contains them.
     pub(crate) fn details(&self) -> &Bytes {
         &self.inner.body
     }

@@ -26,7 +26,7 @@ pub(crate) struct Fields {
     pub(crate) error_class: Option<ErrorClass>,
     /// The status with which the server would have refused the call, had its handler not started.
     pub(crate) late_refusal: Option<u8>,
-    /// The flags that a director adds to a failure, or 0.
+    /// The flags that a director adds to a failure, or 0. In a request, it is 1 if the call is made for another caller.
     pub(crate) forwarded: u8,
     /// The id of a forwarded call's user. Empty if it is invalid.
     pub(crate) user: Option<Arc<str>>,

@@ -34,7 +34,7 @@ struct List {
 
 /// The names of a row's fields.
 #[derive(Clone, Copy)]
-pub(super) struct Row<'a> {
+pub(in crate::wire::codec) struct Row<'a> {
     list: &'a List,
     all_names: &'a [u8],
 }
@@ -42,7 +42,11 @@ pub(super) struct Row<'a> {
 impl ReceivedLists {
     /// Reads the lists at the start of a message.
     #[inline(always)]
-    pub(super) fn read(&mut self, cursor: &mut Cursor<'_>, memory: &ValueMemory<'_>) -> Result<(), DecodeError> {
+    pub(in crate::wire::codec) fn read(
+        &mut self,
+        cursor: &mut Cursor<'_>,
+        memory: &ValueMemory<'_>,
+    ) -> Result<(), DecodeError> {
         match cursor.buffered().first() {
             None | Some(&ROW) => self.read_all(cursor, memory),
             Some(_) => Ok(()),
@@ -60,13 +64,13 @@ impl ReceivedLists {
 
     /// Ends a message. Forgets all lists if they are too large to keep, as the sender does.
     #[inline]
-    pub(super) fn end_message(&mut self) {
+    pub(in crate::wire::codec) fn end_message(&mut self) {
         self.0.take_if(|known| known.names.len() > KEPT_LIST_BYTES_MAX);
     }
 
     /// Returns the names for a row that refers to the list with this number.
     #[inline]
-    pub(super) fn row(&self, number: u8) -> Option<Row<'_>> {
+    pub(in crate::wire::codec) fn row(&self, number: u8) -> Option<Row<'_>> {
         let known = self.0.as_ref()?;
         known.lists.get(usize::from(number)).map(|list| Row { list, all_names: &known.names })
     }
@@ -128,13 +132,13 @@ impl Known {
 impl<'a> Row<'a> {
     /// Returns the number of fields.
     #[inline]
-    pub(super) fn len(self) -> u32 {
+    pub(in crate::wire::codec) fn len(self) -> u32 {
         self.list.length
     }
 
     /// Returns the encoded names.
     #[inline]
-    pub(super) fn names(self) -> &'a [u8] {
+    pub(in crate::wire::codec) fn names(self) -> &'a [u8] {
         &self.all_names[self.list.names.clone()]
     }
 

@@ -51,6 +51,11 @@ impl SentLists {
         Self { nodes: Vec::new(), free, defined: 0, name_bytes: 0, unsent: Vec::new() }
     }
 
+    /// Returns whether a further list can be defined.
+    pub(crate) fn has_room(&self) -> bool {
+        self.free > 0
+    }
+
     /// Starts a row. Returns `None` if there would be no number for its list.
     #[inline]
     pub(super) fn begin_row(&mut self) -> Option<TreePosition> {

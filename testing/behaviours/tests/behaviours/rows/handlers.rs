@@ -58,17 +58,15 @@ pub(super) async fn more_handlers_can_block_than_there_are_workers(rig: &Rig) {
     }
 }
 
-/// Behind a director, the connection is that of the director.
+/// The connection of a director carries the calls of many callers, so they have no data.
 pub(super) async fn calls_of_a_connection_share_its_data(rig: &Rig) {
     struct FirstWord(String);
     rig.handler.answer_with(async |word| {
         let first = super::context().connection_data(|| FirstWord(word));
         Ok(first.map_or("none".to_owned(), |first| first.0.clone()))
     });
-    let has_connection = match rig.column.directors.last() {
-        Some(director) => *director != Director::ServerChannel,
-        None => !matches!(rig.column.entrance, Entrance::ServerChannel | Entrance::Http | Entrance::Grpc),
-    };
+    let has_connection = !rig.column.has_director()
+        && !matches!(rig.column.entrance, Entrance::ServerChannel | Entrance::Http | Entrance::Grpc);
     let expected = if has_connection { "a" } else { "none" };
     rig.call(Method::Unary, &["a"]).await.assert_answers(&[expected]);
     for kind in rig.kinds() {
