@@ -30,6 +30,7 @@ type Outcome<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
 
 const USAGE: &str = "usage:
   conformance server [ADDRESS]          serve on a loopback address, by default on a free port
+  conformance director ADDRESS          forward the calls of the service to a server
   conformance client ADDRESS [CASE...]  run cases against a server
   conformance client ADDRESS --flow     run the cases that need credit; also with `host`
   conformance client --list
@@ -55,6 +56,7 @@ async fn run(arguments: &[&str]) -> Outcome<ExitCode> {
     match *arguments {
         ["server"] => server::run("127.0.0.1:0").await?,
         ["server", address] => server::run(address).await?,
+        ["director", worker] => server::run_director(worker).await?,
         ["client", "--list"] => runner::list(&cases::all())?,
         ["client", address, ref names @ ..] => {
             let address = address.parse().map_err(|_| format!("`{address}` is not an IP address with a port"))?;

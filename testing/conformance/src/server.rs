@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use rpcnet::{Server, ServerConfig, ServerConfigBuilder};
+use rpcnet::{Client, ClientConfig, Server, ServerConfig, ServerConfigBuilder};
 
 use crate::{
     Outcome, carrier,
@@ -19,6 +19,15 @@ use crate::{
 pub(crate) async fn run(address: &str) -> Outcome {
     let server = start(config().with_bind_addr(address), Handler::default()).await?;
     announce(&server)?;
+    pending().await
+}
+
+/// Runs the role `director` until the process is ended.
+pub(crate) async fn run_director(worker: &str) -> Outcome {
+    let worker = Client::connect(worker, ClientConfig::development().build()?).await?;
+    let director = Server::builder(config().build()?).service(ConformanceServer::forward(worker.clone()));
+    let director = director.service(ChangesServer::forward(worker)).start().await?;
+    announce(&director)?;
     pending().await
 }
 
