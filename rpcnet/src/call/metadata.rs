@@ -281,7 +281,7 @@ impl Metadata {
         self.entries.is_none()
     }
 
-    /// Returns these entries and those of `later`, which win. A request checks the limits when it is sent.
+    /// Adds the entries of `later`, which replace equal names. A request checks the limits when it is sent.
     #[doc(hidden)]
     #[must_use]
     pub fn merged(&self, later: Self) -> Self {

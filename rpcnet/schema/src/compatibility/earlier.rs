@@ -10,7 +10,7 @@ use crate::{MethodDescription, ServiceDescription, Type, TypeDefinition};
 pub enum Revision {
     /// One that describes an unchanged service in less detail.
     Earlier,
-    /// Only those that describe it as this version does.
+    /// Only releases that describe it as this version does.
     Current,
 }
 

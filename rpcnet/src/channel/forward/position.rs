@@ -10,7 +10,7 @@ use crate::{
 /// An encoded item of a worker's stream.
 pub(super) struct Item {
     message: Vec<u8>,
-    /// The same item without rows. `None` if it has none, or if its stream is not resumable.
+    /// The item without rows. `None` if it has none, or if its stream is not resumable.
     plain: Option<Vec<u8>>,
 }
 
@@ -29,7 +29,7 @@ impl Item {
     }
 
     /// Returns the message for the caller. Each resumption numbers its lists of field names anew, while the caller
-    /// keeps those of the first call. So the caller gets rows only from that call.
+    /// keeps the lists of the first call. So the caller gets rows only from that call.
     pub(super) fn into_message(self, resumptions: u32) -> Vec<u8> {
         self.plain.filter(|_| resumptions > 0).unwrap_or(self.message)
     }

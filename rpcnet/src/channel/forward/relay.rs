@@ -206,7 +206,7 @@ impl Relay {
     }
 
     /// Returns settings with the user, the priority and the deadline of the current call, even if the channel's or the
-    /// method's timeout is shorter. `streams` are those of a call with a stream of requests.
+    /// method's timeout is shorter. A call with a stream of requests passes its `streams`.
     fn settings(&self, streams: Option<&CallStreams>) -> CallSettings {
         let context = Context::current();
         let time_left = context.as_ref().and_then(Context::time_left);

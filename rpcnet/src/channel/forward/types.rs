@@ -1,4 +1,4 @@
-//! The director's types for a method. They may differ from those of both ends, so they never replace a message.
+//! The director's types for a method. Both ends may have other ones, so they never replace a message.
 //!
 //! They do check each request, because a worker in another language does not know the validation of Rust's types.
 
@@ -96,7 +96,7 @@ fn error<R: WireOutcome>(body: &[u8], limits: ResponseLimits, encoding: Encoding
 }
 
 /// Takes the arguments and an item of a resumable stream. Returns the arguments with which a typed client would
-/// continue. None of the messages has rows.
+/// continue. The messages have no rows.
 pub(super) type Advance = Box<dyn Fn(&[u8], &[u8], ResponseLimits) -> Option<Vec<u8>> + Send>;
 
 /// Wraps the function of a typed client.

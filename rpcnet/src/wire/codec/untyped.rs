@@ -117,7 +117,7 @@ pub(crate) fn defines_lists(message: &[u8]) -> bool {
     message.starts_with(&LIST)
 }
 
-/// Returns the message with a map in place of each row, or `None` if it can have no rows. `lists` are those of the
+/// Returns the message with a map in place of each row, or `None` if it can have no rows. `lists` come from the
 /// earlier messages of its stream.
 ///
 /// # Errors

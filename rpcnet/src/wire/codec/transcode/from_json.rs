@@ -39,7 +39,7 @@ pub(crate) fn from_json(text: &[u8], guide: Option<&[u8]>, memory: &ValueMemory<
     }
 }
 
-/// Returns whether `text` is a JSON object with a key that is none of `names`.
+/// Returns whether `text` is a JSON object with a key outside of `names`.
 pub(crate) fn has_other_keys(text: &[u8], names: &[&str]) -> bool {
     let mut tokens = JsonTokens(text);
     let is_other = |key: &[u8]| string(key).is_ok_and(|key| !names.contains(&&*key));
