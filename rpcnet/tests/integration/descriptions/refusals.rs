@@ -90,6 +90,16 @@ async fn optional_field_that_is_written_with_another_name_is_refused() {
 }
 
 #[tokio::test]
+async fn marker_without_data_cannot_be_lost() {
+    #[derive(Serialize, Deserialize)]
+    struct Typed {
+        #[serde(default, skip_serializing)]
+        kind: std::marker::PhantomData<u8>,
+    }
+    assert_eq!(refused!(; Typed => ()), NONE);
+}
+
+#[tokio::test]
 async fn option_accepts_only_the_named_fields() {
     assert_eq!(refused!(accept_loss = "Account.id"; Account => Account), ["Account.password"]);
     assert_eq!(refused!(accept_loss("Account.id", "Account.password"); Account => Account), NONE);

@@ -114,8 +114,11 @@ impl Subject<'_> {
                 (!self.reads_as(index, written)?).then(|| loss(name, part(), kind, |part| renamed(part, written)))
             }
             None => {
-                let kind =
-                    if field.ty == Type::Primitive(Primitive::Unit) { LossKind::Noted } else { LossKind::Unwritten };
+                let has_one_value = match &field.ty {
+                    Type::Named(name) => self.types.get(name) == Some(&TypeDefinition::Struct(Fields::Unit)),
+                    other => *other == Type::Primitive(Primitive::Unit),
+                };
+                let kind = if has_one_value { LossKind::Noted } else { LossKind::Unwritten };
                 let is_lost = field.never_written && self.has_no_condition(index, field);
                 is_lost.then(|| loss(name, part(), kind, |part| never_written(part, field)))
             }
