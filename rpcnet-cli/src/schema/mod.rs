@@ -113,8 +113,10 @@ impl Schema {
 
 impl Lock {
     async fn run(self) -> Result<Written, Box<dyn Error>> {
-        // An empty file has nothing to lose.
-        if fs::metadata(&self.file).is_ok_and(|file| file.len() > 0) {
+        // Users write a lock again to resolve its merge conflict.
+        let is_replaceable =
+            |text: String| text.trim().is_empty() || text.contains("<<<<<<<") && text.contains("\"methods\"");
+        if self.file.is_file() && !fs::read_to_string(&self.file).is_ok_and(is_replaceable) {
             let refusal = |error| format!("{error}; choose another file, or delete this one");
             source::of_file(&self.file).map_err(refusal)?;
         }

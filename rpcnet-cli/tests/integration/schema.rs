@@ -47,7 +47,7 @@ async fn finds_changes_that_break_clients() -> TestResult {
     std::fs::write(file, "version = 4\n")?;
     check(&["schema", "lock", &old, file], 1, "is not a schema lock file")?;
     assert_eq!(std::fs::read_to_string(file)?, "version = 4\n");
-    std::fs::remove_file(file)?;
+    std::fs::write(file, "[{\n<<<<<<< ours\n\"methods\": []\n=======\n>>>>>>> theirs\n}]")?;
     check(&["schema", "lock", &old, file], 0, r#"{"written":["Greeting"]}"#)?;
     let locked = std::fs::read_to_string(file)?;
     assert!(locked.contains(r#""timeout": { "secs": 7, "nanos": 0 }"#), "{locked}");
