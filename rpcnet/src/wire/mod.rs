@@ -41,7 +41,7 @@ pub(crate) use codec::{
     Scratch, SentArguments, SentLists, StandsFor, ValueMemory, compress, copy_if_small, decode, decode_argument,
     decode_limited, decode_response, decompress, encode, encode_as, encode_item, item_decoder, lend, original_bytes,
 };
-pub(crate) use codec::{defines_lists, find_field, is_container, with_field, without_rows};
+pub(crate) use codec::{defines_lists, extends, find_field, with_field, without_rows};
 #[cfg(feature = "json")]
 pub(crate) use codec::{from_json, has_other_keys, to_json};
 #[cfg(feature = "reflection")]

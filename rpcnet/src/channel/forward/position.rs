@@ -60,7 +60,7 @@ impl ForwardedPosition {
         let typed = (self.advance)(&self.arguments, item, self.limits);
         let value = match (field, typed.as_deref().and_then(|typed| wire::find_field(typed, |name| name == argument))) {
             // The director's type may lack some fields of the cursor.
-            (Some(field), Some(typed)) if wire::is_container(field) && wire::is_container(typed) => field,
+            (Some(field), Some(typed)) if wire::extends(field, typed) => field,
             // Only the types know if serde gives the field another name, or another form than the argument.
             (field, typed) => typed.or(field)?,
         };

@@ -50,7 +50,7 @@ pub(crate) use spare::Spare;
 pub(crate) use spare::lend;
 #[cfg(feature = "json")]
 pub(crate) use transcode::{from_json, has_other_keys, to_json};
-pub(crate) use untyped::{defines_lists, find_field, is_container, with_field, without_rows};
+pub(crate) use untyped::{defines_lists, extends, find_field, with_field, without_rows};
 pub(crate) use value_memory::{ResponseLimits, ValueMemory};
 
 use std::any::type_name;

@@ -1,5 +1,7 @@
 //! Reads and rewrites MessagePack messages without their types.
 
+use std::collections::BTreeMap;
+
 use serde::de::Error as _;
 
 use super::{Cursor, DEPTH, ReceivedLists, ResponseLimits, ValueMemory, decode::DecodeError, marker::*};
@@ -205,9 +207,27 @@ pub(crate) fn with_field(message: &[u8], name: &str, value: &[u8]) -> Option<Vec
     Some(out)
 }
 
-/// Returns whether an encoded value is a map or an array.
-pub(crate) fn is_container(value: &[u8]) -> bool {
-    matches!(Token::of(value), Some(Token::Map(_) | Token::Array(_)))
+/// Returns whether an encoded value equals `known`, apart from further entries in its maps. Neither has rows.
+pub(crate) fn extends(value: &[u8], known: &[u8]) -> bool {
+    let mut pairs = vec![(value, known)];
+    while let Some((value, known)) = pairs.pop() {
+        let (mut values, mut knowns) = (Tokens(value), Tokens(known));
+        match (values.token(), knowns.token()) {
+            _ if value == known => {}
+            (Ok(Token::Array(length)), Ok(Token::Array(expected))) if length == expected => {
+                pairs.extend((0..length).map_while(|_| values.value().ok().zip(knowns.value().ok())));
+            }
+            (Ok(Token::Map(_)), Ok(Token::Map(_))) => {
+                let entries = BTreeMap::from_iter(Tokens(value).entries().unwrap_or_default());
+                for (key, known) in Tokens(known).entries().unwrap_or_default() {
+                    let Some(value) = entries.get(key) else { return false };
+                    pairs.push((value, known));
+                }
+            }
+            _ => return false,
+        }
+    }
+    true
 }
 
 #[cold]
@@ -251,6 +271,21 @@ mod tests {
             encode(&tree(depth), &mut maps)?;
             assert_eq!(expanded(&rows, &mut received)?, Some(maps));
         }
+        Ok(())
+    }
+
+    #[test]
+    fn a_value_extends_another_one_only_by_further_entries() -> Result<(), RpcError> {
+        let message = |entries: &[(&str, u8)]| {
+            let mut out = Vec::new();
+            encode(&[BTreeMap::from_iter(entries.iter().copied())], &mut out).map(|()| out)
+        };
+        let known = message(&[("n", 1)])?;
+        assert!(extends(&known, &known) && extends(&message(&[("added", 7), ("n", 1)])?, &known));
+        assert!(!extends(&message(&[("n", 100)])?, &known) && !extends(&message(&[("other", 1)])?, &known));
+        let mut pairs = Vec::new();
+        encode(&[[("n", 1)]], &mut pairs)?;
+        assert!(!extends(&pairs, &known));
         Ok(())
     }
 

@@ -7,7 +7,7 @@ use serde::{
     de::{Error as _, IgnoredAny},
 };
 
-use super::{JsonTokens, enter_container, float, integer, key_text};
+use super::{JsonTokens, enter_container, float, integer, key_text, renamed::Unnamed};
 use crate::{
     RpcError,
     wire::codec::{
@@ -83,18 +83,27 @@ impl Converter<'_> {
         });
         let is_tensor = self.is_tensor(&known);
         let (start, mut length) = (self.out.len(), 0);
+        let mut unnamed = None;
         while self.tokens.has_next() {
             let name = string(self.tokens.token())?;
             if is_tensor && name == "values" {
                 self.tokens.value();
                 continue;
             }
-            let entry = known.remove(&name);
-            match entry {
-                Some((key, _)) => self.out.extend_from_slice(key),
-                None => self.put(&name)?,
-            }
-            self.value(entry.map(|(_, value)| value), depth)?;
+            let guide = match known.remove(&name) {
+                Some((key, value)) => {
+                    self.out.extend_from_slice(key);
+                    Some(value)
+                }
+                None => {
+                    self.put(&name)?;
+                    self.is_known = false;
+                    let unnamed =
+                        (!known.is_empty()).then(|| unnamed.get_or_insert_with(|| Unnamed::new(&known, self.tokens)));
+                    unnamed.and_then(|unnamed| unnamed.take(&name, self.tokens))
+                }
+            };
+            self.value(guide, depth)?;
             length += 1;
         }
         for (name, (key, value)) in known {
@@ -203,7 +212,7 @@ impl Converter<'_> {
 }
 
 /// Returns the entries of a guide by the text of their keys, or `None` if it is no map.
-fn known_entries(guide: Option<&[u8]>) -> Option<BTreeMap<String, Entry<'_>>> {
+pub(super) fn known_entries(guide: Option<&[u8]>) -> Option<BTreeMap<String, Entry<'_>>> {
     let entries = Tokens(guide?).entries().ok()?;
     entries.into_iter().map(|entry| Some((key_text(entry.0).ok()?, entry))).collect()
 }
@@ -217,7 +226,7 @@ fn have_same_kind(one: &[u8], other: &[u8]) -> bool {
     kind(one) == kind(other)
 }
 
-fn string(token: &[u8]) -> Result<String, DecodeError> {
+pub(super) fn string(token: &[u8]) -> Result<String, DecodeError> {
     serde_json::from_slice(token).map_err(DecodeError::custom)
 }
 

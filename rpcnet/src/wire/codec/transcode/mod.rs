@@ -7,6 +7,7 @@
 //! If the guide contains all of the source, the result also gets the guide's defaults for missing fields.
 
 mod from_json;
+mod renamed;
 mod to_json;
 
 pub(crate) use from_json::{from_json, has_other_keys};

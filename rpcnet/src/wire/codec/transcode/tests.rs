@@ -109,6 +109,24 @@ fn a_guide_in_another_order_changes_no_value() -> Result<(), RpcError> {
 }
 
 #[test]
+fn values_keep_their_forms_below_an_alias_or_a_normalized_key() -> Result<(), RpcError> {
+    type Quotas = BTreeMap<u32, u8>;
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Holder {
+        #[serde(alias = "quotas")]
+        limits: Quotas,
+        #[serde(alias = "history")]
+        past: Vec<Quotas>,
+        by_user: BTreeMap<uuid::Uuid, Quotas>,
+    }
+    let user = "AAAAAAAA-0000-0000-0000-000000000000";
+    let text =
+        format!(r#"{{"history":[{{"3":4}}],"added":{{"1":2}},"by_user":{{"{user}":{{"5":6}}}},"quotas":{{"7":8}}}}"#);
+    assert_eq!(decode::<Holder>(&*read::<Holder>(&text)?)?, decode_json(text.as_bytes(), DEPTH_DEFAULT)?);
+    Ok(())
+}
+
+#[test]
 fn values_without_a_certain_form_in_json_are_errors() {
     assert!(written::<bool>(&f64::NAN).is_err());
     assert!(written::<bool>(&Some(None::<u8>)).is_err());
