@@ -177,7 +177,7 @@ fn abridged_records_keep_a_valid_signature() {
     record.abridged().encode(&mut writer);
     let bytes = writer.finish();
     let abridged = Record::decode(&mut Reader::new(&bytes)).expect("valid");
-    assert!(bytes.len() < 200 && abridged.tags == Tags::default());
+    assert!(bytes.len() < 200 && !abridged.tags.have_arrived());
     assert_eq!((abridged.version, abridged.signed_version()), (0, 1));
     assert!(record.is_signed() && abridged.is_signed());
     let forged = Record { rpc_address: ([127, 0, 0, 1], 3).into(), ..abridged };
