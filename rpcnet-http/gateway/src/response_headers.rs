@@ -13,10 +13,10 @@ pub fn numbered(name: &str) -> impl Iterator<Item = String> {
     std::iter::once(name.to_owned()).chain((2..).map(move |number: usize| format!("{name}.{number}")))
 }
 
-/// Returns all values of the header `name`, in the order of their numbers.
+/// Returns all values of the header `name`, in the order of their numbers. The name itself may end in a number.
 pub fn values<'a>(metadata: &'a Metadata, name: &str) -> impl Iterator<Item = &'a [u8]> {
-    let mut entries: Vec<_> = metadata.iter().filter(|(entry, _)| split(entry).0 == name).collect();
-    entries.sort_by_key(|(entry, _)| split(entry).1);
+    let mut entries: Vec<_> = metadata.iter().filter(|(entry, _)| *entry == name || split(entry).0 == name).collect();
+    entries.sort_by_key(|(entry, _)| split(entry).1.filter(|_| *entry != name));
     entries.into_iter().map(|(_, value)| value.as_ref())
 }
 
@@ -72,6 +72,7 @@ mod tests {
         assert_eq!(Vec::from_iter(names(&metadata)), ["link", "set-cookie", "set-cookie.x"]);
         assert_eq!(Vec::from_iter(values(&metadata, "set-cookie")), [&b"set-cookie.2"[..], b"set-cookie.10"]);
         assert_eq!(Vec::from_iter(values(&metadata, "link")), [&b"link"[..], b"link.3"]);
+        assert_eq!(Vec::from_iter(values(&metadata, "link.3")), [b"link.3"]);
         Ok(())
     }
 }
