@@ -52,6 +52,11 @@ pub(super) fn decode_within<T: DeserializeOwned>(text: &[u8], memory: &ValueMemo
     read(text, memory, |deserializer| T::deserialize(deserializer))
 }
 
+/// Decodes an item of a stream of requests like [`read_exactly`].
+pub(super) fn decode_item<T: Payload>(text: &[u8], memory: &ValueMemory<'_>) -> Result<T, Error> {
+    read_exactly(text, memory, |deserializer| T::deserialize(deserializer), |item, out| item.serialize(out))
+}
+
 /// Appends the JSON text of a MessagePack message whose type is not known.
 ///
 /// # Errors

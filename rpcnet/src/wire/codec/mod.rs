@@ -120,13 +120,13 @@ fn decode_within<T: DeserializeOwned>(
 }
 
 /// Returns the function that decodes the items of a stream of requests.
-pub(crate) fn item_decoder<T: DeserializeOwned>(encoding: Encoding) -> DecodeItem<T> {
+pub(crate) fn item_decoder<T: Payload>(encoding: Encoding) -> DecodeItem<T> {
     match encoding {
         Encoding::MessagePack | Encoding::Rows => {
             |message, lists, memory| decode_within((&**message).into(), lists, memory).map_err(undecodable_item::<T>)
         }
         #[cfg(feature = "json")]
-        Encoding::Json => |message, _, memory| json::decode_within(message, memory).map_err(undecodable_item::<T>),
+        Encoding::Json => |message, _, memory| json::decode_item(message, memory).map_err(undecodable_item::<T>),
     }
 }
 

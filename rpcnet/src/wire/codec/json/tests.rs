@@ -154,4 +154,8 @@ fn string_does_not_become_buffered_bytes() {
     let (file, _) = arguments::<Tagged<Bytes>>(tagged(json!([104, 105]))).expect("a list");
     assert_eq!(file, Tagged::Field { value: "hi".into() });
     assert!(arguments::<Tagged<String>>(tagged(json!("aGk="))).is_ok());
+
+    let item =
+        |value| super::decode_item::<Tagged<Bytes>>(tagged(value).to_string().as_bytes(), &ValueMemory::unlimited());
+    assert!(item(json!("aGk=")).is_err() && item(json!([104, 105])).is_ok());
 }
