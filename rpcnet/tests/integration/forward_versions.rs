@@ -243,3 +243,36 @@ async fn resumed_streams_keep_their_arguments_cursors_and_field_names() -> Outco
     }
     Ok(())
 }
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Reading {
+    a_name_that_is_much_longer_than_its_value: u8,
+}
+
+#[rpcnet::service]
+trait Sensor {
+    #[rpc(resume = from)]
+    async fn batches(&self, from: u32) -> impl Stream<Item = Vec<Reading>>;
+}
+
+/// The number of readings that fit into a message only as rows.
+const READINGS: usize = 110_000;
+
+impl Sensor for Worker {
+    async fn batches(&self, _: u32) -> impl Stream<Item = Vec<Reading>> {
+        stream::iter([vec![Reading { a_name_that_is_much_longer_than_its_value: 1 }; READINGS]])
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn item_that_fits_only_as_rows_arrives_after_a_resumption() -> Outcome {
+    let worker = SensorServer::new(Worker).with_interceptor(Interrupt);
+    let worker = Server::builder(development().build()?).service(worker).start().await?;
+    let director = SensorServer::forward(raw_client(&worker).await);
+    let director = Server::builder(development().build()?).service(director).start().await?;
+    let mut batches = SensorClient::new(raw_client(&director).await).batches(0).await?;
+    for _ in 0..2 {
+        assert_eq!(batches.try_next().await?.map(|batch| batch.len()), Some(READINGS));
+    }
+    Ok(())
+}

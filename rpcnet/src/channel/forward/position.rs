@@ -30,8 +30,13 @@ impl Item {
 
     /// Returns the message for the caller. Each resumption numbers its lists of field names anew, while the caller
     /// keeps the lists of the first call. So the caller gets rows only from that call.
-    pub(super) fn into_message(self, resumptions: u32) -> Vec<u8> {
-        self.plain.filter(|_| resumptions > 0).unwrap_or(self.message)
+    ///
+    /// Returns `None` if the item fits into `bytes_max` only with rows. The caller must then resume the stream itself.
+    pub(super) fn into_message(self, resumptions: u32, bytes_max: usize) -> Option<Vec<u8>> {
+        match self.plain.filter(|_| resumptions > 0) {
+            Some(plain) => (plain.len() <= bytes_max).then_some(plain),
+            None => Some(self.message),
+        }
     }
 }
 

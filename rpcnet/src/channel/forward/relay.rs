@@ -255,16 +255,18 @@ impl Relay {
         if let Some(context) = Context::current() {
             context.set_awaits_worker(false);
         }
+        let bytes_max = streams.response_bytes_max;
         let messages = futures::stream::poll_fn(move |cx| {
-            responses.poll_next_unpin(cx).map_ok(|item| item.into_message(responses.resumptions()))
+            responses.poll_next_unpin(cx).map_ok(|item| item.into_message(responses.resumptions(), bytes_max))
         });
         let items = KeptStream::new(messages, &self.response_metadata.get()).map(|item| match item {
             #[cfg(feature = "json")]
-            Ok(message) if self.converts() => match (self.types.json_value)(&message, self.limits()) {
+            Ok(Some(message)) if self.converts() => match (self.types.json_value)(&message, self.limits()) {
                 text if text.is_from_handler() => Ok(text.message.as_slice().to_vec()),
                 failure => Err(failure),
             },
-            Ok(message) => Ok(message),
+            Ok(Some(message)) => Ok(message),
+            Ok(None) => Err(Reply::status(Status::Stopped, "the director has changed the stream's worker: resume it")),
             Err(error) => Err(self.error_reply(rpc_error(error), Executed::Yes)),
         });
         let encode: EncodeItem<Result<Vec<u8>, Reply>> = |item, _, out| item.map(|item| out.extend_from_slice(&item));
