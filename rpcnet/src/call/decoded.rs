@@ -57,6 +57,7 @@ pub(crate) type ReservedMemory = Option<Box<dyn ByteBudget>>;
 ///
 /// Returns `Overloaded` if the client's memory budget is used up, and `MessageTooLarge` if the value and its message of
 /// `message_bytes` exceed the whole budget.
+#[inline]
 pub(crate) fn decode_counted<T>(
     client: Option<&Weak<dyn ClientMemory>>,
     message_bytes: impl Fn() -> usize,

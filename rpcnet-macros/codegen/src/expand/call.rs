@@ -60,12 +60,15 @@ pub(super) fn expand(context: &Context<'_>, method: &Method, style: Style) -> To
         (Reader::Compiler | Reader::Reviewer(_), _) => body(context, method, style),
     };
     let receiver = if takes_self(method) { quote!(self) } else { quote!(&self) };
+    // Otherwise a caller in another codegen unit copies the large future twice.
+    let inline = (matches!(context.reader, Reader::Compiler) && style == Style::Async).then(|| quote!(#[inline]));
     quote! {
         #documentation
         #(#cfgs)*
         #(#deprecated)*
         #(#allows)*
         #many
+        #inline
         #visibility fn #ident #generics(
             #receiver,
             #(#parameters,)*

@@ -116,6 +116,7 @@ impl ManagedConnection {
     }
 
     /// Returns the connection for new calls, if there is one.
+    #[inline]
     pub(in crate::client) fn current(&self) -> Option<Arc<Connection>> {
         self.current.load_full()
     }

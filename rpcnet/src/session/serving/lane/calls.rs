@@ -107,6 +107,7 @@ impl<'a> Calls<'a> {
         }
     }
 
+    #[inline]
     fn fits_on_lane(&self, reply: &Reply) -> bool {
         let bytes = reply.message.as_slice().len();
         bytes <= LANE_MESSAGE_BYTES_MAX && bytes <= self.session.response_bytes_max()
