@@ -285,6 +285,7 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
     }
 
     async fn build(self) -> Result<GrpcService<C>, StartError> {
+        self.security.check_login("the gRPC gateway", &self.channel).map_err(invalid)?;
         let Self { channel, proto, descriptions, reflection_metadata, settings, .. } = self;
         settings.browsers.check().map_err(|error| invalid(error.to_string()))?;
         let mut services = descriptions.into_iter().collect::<Result<Vec<_>, _>>()?;

@@ -101,7 +101,7 @@ impl State {
             metadata_bytes_max: if server.is_some() { Metadata::LOCAL_BYTES_MAX } else { Metadata::MAX_BYTES },
             stalled: server.is_none().then(|| Arc::new(StalledStreams::new(settings.stalled_streams_max))),
             has_login: server.as_ref().is_some_and(LocalServer::requires_login),
-            _attached: server.map(|server| drain.follow(server, "the gRPC gateway")),
+            _attached: server.map(|server| drain.follow(server)),
             drain,
             settings: Settings { default_timeout, ..settings },
         }

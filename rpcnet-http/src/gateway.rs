@@ -325,6 +325,7 @@ impl<C: Channel> GatewayBuilder<C> {
     }
 
     async fn into_state(self, is_local: bool) -> Result<Arc<State<C>>, StartError> {
+        self.security.check_login("the HTTP gateway", &self.channel).map_err(StartError::Configuration)?;
         let Self { channel, description_metadata, services, settings, .. } = self;
         settings.browsers.check().map_err(|error| StartError::Configuration(error.to_string()))?;
         for name in &settings.headers {

@@ -84,7 +84,7 @@ impl<C: Channel> State<C> {
         let body_bytes_max = BODY_BYTES_MAX.max(settings.request_bytes_max);
         let drain = Drain::default();
         Self {
-            _attached: LocalServer::of(&channel).map(|server| drain.follow(server, "the HTTP gateway")),
+            _attached: LocalServer::of(&channel).map(|server| drain.follow(server)),
             channel,
             catalog,
             drain,

@@ -99,21 +99,18 @@ fn mistyped_socket_paths_are_logged_with_a_correction() {
 
 #[cfg(feature = "websocket")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_entrance_that_bypasses_on_upgrade_is_logged_once() {
+async fn mounting_on_upgrade_beside_an_open_listener_logs_the_remedy_and_stops_the_server() {
+    const STOPPING: &str = "stopping the server: calls over QUIC would run without a login";
     let warnings = Warnings::of_all_tests();
-    let builder = || rpcnet::Server::builder(development().with_tcp_fallback(true).build().expect("valid"));
-    let open_entrances = || -> Vec<String> {
-        let all = warnings.0.lock().expect("no panic");
-        all.iter().filter_map(|line| Some(line.split_once(" run without a login")?.0.to_owned())).collect()
-    };
+    let builder = || rpcnet::Server::builder(development().build().expect("valid"));
     let mount = |server: &rpcnet::Server| drop(server.websocket_service().on_upgrade(|_| std::future::pending()));
 
     mount(&builder().authenticate(|_| std::future::pending()).start().await.expect("a free port"));
     let server = builder().start().await.expect("a free port");
-    assert!(open_entrances().is_empty());
+    assert!(!warnings.contain(STOPPING));
     mount(&server);
-    mount(&server);
-    assert_eq!(open_entrances(), ["calls over QUIC", "calls over tcp://", "calls over the server's own wss://"]);
+    assert!(warnings.contain(STOPPING));
+    tokio::time::timeout(common::TEST_TIMEOUT, server.stopped()).await.expect("stopped");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -66,10 +66,10 @@ impl Drain {
         false
     }
 
-    /// Makes the gateway `name` shut down with a server, which waits for it. Dropping the returned task undoes this.
-    pub fn follow(&self, server: LocalServer, name: &'static str) -> JoinSet<()> {
+    /// Makes the gateway shut down with a server, which waits for it. Dropping the returned task undoes this.
+    pub fn follow(&self, server: LocalServer) -> JoinSet<()> {
         let drain = self.clone();
-        let server = server.attach(name);
+        let server = server.attach();
         let mut task = JoinSet::new();
         task.spawn(async move {
             server.draining().await;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use rpcnet::{
     __internal::gateway::{TlsServer, TrustedProxies},
-    ServerConfig,
+    Channel, ServerConfig,
 };
 
 use crate::LocalServer;
@@ -53,6 +53,13 @@ impl Security {
             return Err(format!("`with_proxy_protocol_from` has no effect with `into_service`: {advice}"));
         }
         Ok(())
+    }
+
+    /// Fails if the gateway `name` would bypass the login of the local server behind `channel`.
+    pub fn check_login(&self, name: &'static str, channel: &impl Channel) -> Result<(), String> {
+        let Some(server) = LocalServer::of(channel) else { return Ok(()) };
+        let tls = if let Encryption::Tls(config) = &self.encryption { Some(config) } else { None };
+        server.add_entrance(name, tls).map_err(|error| error.to_string())
     }
 
     /// Returns the balancers that name their clients, or the reason why an entry is invalid.

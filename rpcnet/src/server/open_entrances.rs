@@ -1,67 +1,75 @@
-//! Warns of the entrances that the hook `on_upgrade` does not protect.
+//! Keeps a server from having both the hook `on_upgrade` and an entrance that bypasses it.
 
 #![cfg_attr(not(feature = "websocket"), allow(dead_code, reason = "only WebSocket has this hook"))]
 
-use std::{collections::BTreeSet, mem};
-
 use super::ServerShared;
-use crate::config::ListenAddr;
+use crate::{ErrorKind, Executed, RpcError, config::ListenAddr};
 
-/// The entrances without a hook. A hook can be mounted before or after any of them.
-#[derive(Default)]
-pub(super) struct OpenEntrances {
-    names: BTreeSet<&'static str>,
-    has_upgrade_hook: bool,
+/// Whichever a server has got first. A hook can be mounted before or after any other entrance.
+#[derive(Clone, Copy, Default)]
+pub(super) enum OpenEntrances {
+    #[default]
+    Undecided,
+    /// This entrance has no login, so the server accepts no hook.
+    Present(&'static str),
+    /// The server has a hook, so it accepts no entrance without a login.
+    Forbidden,
 }
 
 impl ServerShared {
-    pub(super) fn add_open_listeners(&self, have_upgrade_hook: bool) {
+    /// Registers the server's own listeners and their hook.
+    pub(super) fn add_listeners(&self, have_upgrade_hook: bool) -> Result<(), RpcError> {
+        if have_upgrade_hook {
+            self.add_upgrade_hook()?;
+        }
         let listeners = &self.config.settings().listeners;
         if listeners.has_quic() {
-            self.add_open_entrance("QUIC");
+            self.add_entrance("QUIC")?;
         }
-        for addr in listeners.addrs() {
-            match addr {
-                ListenAddr::Tls => {
-                    self.add_open_entrance("tcp://");
-                    if !have_upgrade_hook {
-                        self.add_open_entrance("the server's own wss://");
-                    }
-                }
-                #[cfg(feature = "websocket")]
-                ListenAddr::WebSocket(_) if listeners.web.is_for_probes => {}
-                ListenAddr::WebSocket(_) if have_upgrade_hook => {}
-                ListenAddr::WebSocket(_) => self.add_open_entrance("the server's own ws://"),
-                ListenAddr::Unix(_) => self.add_open_entrance("the Unix socket"),
-            }
-        }
-        if have_upgrade_hook {
-            self.add_upgrade_hook();
-        }
+        listeners.addrs().try_for_each(|addr| match addr {
+            ListenAddr::Tls => self.add_entrance("tcp://"),
+            #[cfg(feature = "websocket")]
+            ListenAddr::WebSocket(_) if listeners.web.is_for_probes => Ok(()),
+            ListenAddr::WebSocket(_) if have_upgrade_hook => Ok(()),
+            ListenAddr::WebSocket(_) => self.add_entrance("the server's own ws://"),
+            ListenAddr::Unix(_) => self.add_entrance("the Unix socket"),
+        })
     }
 
-    pub(crate) fn add_open_entrance(&self, name: &'static str) {
+    /// Registers an entrance without a hook, to which the server's rules for client certificates apply.
+    pub(super) fn add_entrance(&self, name: &'static str) -> Result<(), RpcError> {
+        if self.config.settings().requires_certificates() { Ok(()) } else { self.add_open_entrance(name) }
+    }
+
+    /// Registers an entrance that only `authenticate` can protect.
+    pub(super) fn add_open_entrance(&self, name: &'static str) -> Result<(), RpcError> {
         if self.host.login_policy.is_some() {
-            return;
+            return Ok(());
         }
         let mut open = self.open_entrances.lock();
-        let is_new = open.names.insert(name);
-        if is_new && open.has_upgrade_hook {
-            warn(name);
+        match *open {
+            OpenEntrances::Undecided => *open = OpenEntrances::Present(name),
+            OpenEntrances::Present(_) => {}
+            OpenEntrances::Forbidden => return Err(bypassed_by(name)),
         }
+        Ok(())
     }
 
-    pub(super) fn add_upgrade_hook(&self) {
+    pub(super) fn add_upgrade_hook(&self) -> Result<(), RpcError> {
         let mut open = self.open_entrances.lock();
-        if !mem::replace(&mut open.has_upgrade_hook, true) {
-            open.names.iter().copied().for_each(warn);
+        if let OpenEntrances::Present(name) = *open {
+            return Err(bypassed_by(name));
         }
+        *open = OpenEntrances::Forbidden;
+        Ok(())
     }
 }
 
-fn warn(entrance: &str) {
-    tracing::warn!(
-        "calls over {entrance} run without a login, because they do not pass `on_upgrade`: use \
-         `ServerBuilder::authenticate` instead"
+fn bypassed_by(entrance: &str) -> RpcError {
+    let message = format!(
+        "calls over {entrance} would run without a login, because they do not pass `on_upgrade`: move the hook to \
+         `ServerBuilder::authenticate`, return `User::named(id).with_value(value)`, and admit internal callers there \
+         by `peer_identity()` (a certificate or a Unix user) or `bearer_token()`"
     );
+    RpcError::new(ErrorKind::Configuration, Executed::No, message)
 }

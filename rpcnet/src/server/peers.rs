@@ -97,7 +97,7 @@ impl Server {
     ///
     /// # Errors
     ///
-    /// Fails like [`Client::connect`], and if this server has stopped.
+    /// Fails like [`Client::connect`], if this server has stopped, and if calls would bypass its `on_upgrade`.
     ///
     /// # Cancel safety
     ///
@@ -142,7 +142,7 @@ impl ServerMonitor {
     /// See [`Server::connect`].
     #[doc(hidden)]
     pub async fn connect(&self, target: Target, config: ClientConfig) -> Result<Client, RpcError> {
-        self.shared.add_open_entrance(DIALED);
+        self.shared.add_open_entrance(DIALED)?;
         let (mut sender, receiver) = oneshot::channel();
         let host = Arc::clone(&self.shared.host);
         self.spawn_on_io_thread(async move {
@@ -159,8 +159,11 @@ impl ServerMonitor {
     /// It makes few attempts, because all workers dial a director at once, and further handshakes would overload it.
     #[doc(hidden)]
     pub fn start_client(&self, target: Target, config: ClientConfig) -> Client {
-        self.shared.add_open_entrance(DIALED);
         let attempts = Attempts::Few(HedgePermits::new(&config));
+        if let Err(error) = self.shared.add_open_entrance(DIALED) {
+            tracing::error!("the connection serves no calls: {error}");
+            return Client::start(target, config, None, attempts, FirstConnection::AtOnce);
+        }
         Client::start(target, config, Some(Arc::clone(&self.shared.host) as _), attempts, FirstConnection::AtOnce)
     }
 

@@ -53,6 +53,7 @@ impl Server {
     ///
     /// - [`ErrorKind::PermissionDenied`] if the server requires an identity, or another one.
     /// - [`ErrorKind::Overloaded`] if it is at its limit of connections, and [`ErrorKind::Draining`] if it shuts down.
+    /// - [`ErrorKind::Configuration`] if the stream would bypass the hook `on_upgrade`.
     pub fn serve_stream(
         &self,
         stream: impl AsyncRead + AsyncWrite + Send + 'static,
@@ -85,7 +86,7 @@ impl Server {
     }
 
     fn admit_stream(&self, peer: RemoteEnd, identity: Option<PeerIdentity>) -> Result<AdmittedClient, RpcError> {
-        self.shared.add_open_entrance("`serve_stream`");
+        self.shared.add_entrance("`serve_stream`")?;
         AdmittedClient::without_tls(&self.shared, peer, identity)
     }
 }

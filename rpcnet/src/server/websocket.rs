@@ -81,6 +81,9 @@ impl WebSocketService {
     ///
     /// It works like [`ServerBuilder::on_upgrade`](crate::ServerBuilder::on_upgrade), and also sees the
     /// [extensions](UpgradeRequest::extensions) of the HTTP server's middleware.
+    ///
+    /// If the server already has a listener, gateway or connection that would bypass the hook, this logs an error and
+    /// stops the server. Use [`authenticate`](crate::ServerBuilder::authenticate) for such a server.
     #[must_use]
     pub fn on_upgrade<F>(
         self,
@@ -89,7 +92,10 @@ impl WebSocketService {
     where
         F: Future<Output = Result<User, RpcError>> + Send + 'static,
     {
-        self.shared.add_upgrade_hook();
+        if let Err(error) = self.shared.add_upgrade_hook() {
+            tracing::error!("stopping the server: {error}");
+            self.shared.life().stop();
+        }
         WebSocketService { hook: UpgradeHook::new(hook), shared: self.shared, peer_addr: self.peer_addr }
     }
 }
@@ -133,9 +139,14 @@ impl<B> tower_service::Service<Request<B>> for WebSocketService {
                 self.shared.host.accounts.log(request.peer_addr, UPGRADE_FAILED, reason);
                 refusal(StatusCode::INTERNAL_SERVER_ERROR)
             }
-            answer @ Answer::Upgrade(..) => {
-                self.shared.add_open_entrance("a mounted `websocket_service` without a hook");
-                self.finish(answer)
+            Answer::Upgrade(opening, request) => {
+                match self.shared.add_entrance("a mounted `websocket_service` without a hook") {
+                    Ok(()) => self.finish(Answer::Upgrade(opening, request)),
+                    Err(error) => {
+                        self.shared.host.accounts.log(request.peer_addr, UPGRADE_FAILED, error);
+                        refusal(StatusCode::INTERNAL_SERVER_ERROR)
+                    }
+                }
             }
             answer => self.finish(answer),
         };

@@ -277,3 +277,44 @@ async fn server_finds_the_peers_of_a_user() {
     peers[0].client.call("echo", "").await.expect_err("logged out");
     until("the peers have left", || site.server.peers().len() == 2).await;
 }
+
+fn assert_names_the_bypass(error: &RpcError, entrance: &str) {
+    assert_eq!(error.kind(), ErrorKind::Configuration);
+    let text = error.to_string();
+    assert!([entrance, "`on_upgrade`", "authenticate"].iter().all(|part| text.contains(part)), "{text}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn server_does_not_start_with_a_listener_that_bypasses_the_hook() {
+    let builder =
+        |config: ServerConfigBuilder| Server::builder(config.build().expect("valid")).on_upgrade(|_| pending());
+    let own = rpcnet::Identity::self_signed(["localhost"]).expect("an identity");
+    let mutual = || {
+        let config = ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(own.clone());
+        config.with_client_ca_cert(own.certificate_pem())
+    };
+    for (config, entrance) in [
+        (ServerConfig::development(), "QUIC"),
+        (ServerConfig::development().with_tcp_only(true), "tcp://"),
+        (mutual().with_client_auth_optional(true), "QUIC"),
+        #[cfg(unix)]
+        (ServerConfig::without_tls().with_unix_socket("unused.sock"), "Unix socket"),
+    ] {
+        assert_names_the_bypass(&builder(config).start().await.expect_err(entrance), entrance);
+    }
+    drop(builder(mutual()).start().await.expect("certificates are a login"));
+    drop(builder(ServerConfig::development()).authenticate(|_| pending()).start().await.expect("a login for all"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn mounted_hook_closes_the_entrances_that_would_bypass_it() {
+    let server = Server::builder(ServerConfig::without_tls().build().expect("valid")).start().await.expect("no port");
+    let without_hook = mount(server.websocket_service()).await;
+    let site = start(ServerConfig::without_tls()).await;
+    let _mounted = server.websocket_service().on_upgrade(|_| pending());
+    assert_eq!(status(&without_hook, "Cookie: session=ada").await, "500");
+    let (_near, far) = tokio::io::duplex(1024);
+    assert_names_the_bypass(&server.serve_stream(far, None, None).expect_err("no login"), "serve_stream");
+    let dialed = server.connect(site.urls[0].as_str(), cookie("ada")).await;
+    assert_names_the_bypass(&dialed.expect_err("no login"), "this server opens");
+}

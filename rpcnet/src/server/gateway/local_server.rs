@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use crate::{
-    Channel, RpcError,
+    Channel, RpcError, ServerConfig,
     call::{self, Raw, UnaryCall, Unfinished, UnfinishedGuard, debug_fields, method_id},
     dispatch::PERMIT_REFLECTION,
     reflection::ServiceDescription,
@@ -68,9 +68,13 @@ impl LocalServer {
         self.0.host.registry.descriptions()
     }
 
+    /// Fails if the gateway `name`, whose listener has the settings `tls`, would bypass the hook `on_upgrade`.
+    pub fn add_entrance(&self, name: &'static str, tls: Option<&ServerConfig>) -> Result<(), RpcError> {
+        if tls.is_some_and(|tls| tls.settings().requires_certificates()) { Ok(()) } else { self.0.add_entrance(name) }
+    }
+
     /// Registers a gateway, for which a shutdown of the server waits.
-    pub fn attach(self, name: &'static str) -> Attached {
-        self.0.add_open_entrance(name);
+    pub fn attach(self) -> Attached {
         let _counted = self.0.life().begin(Unfinished::Gateway);
         Attached { _counted, server: self.0 }
     }

@@ -302,3 +302,15 @@ async fn gateways_accept_cookies_except_from_foreign_pages() {
     assert_eq!(status(grpc.local_addr(), "POST /grpc.health.v1.Health/Check", NO_COOKIE).await, "200");
     assert_eq!(status(http.local_addr(), "GET /readyz", NO_COOKIE).await, "200");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn gateways_do_not_start_beside_on_upgrade() {
+    let config = rpcnet::ServerConfig::without_tls().build().expect("valid");
+    let server = Server::builder(config).on_upgrade(|_| std::future::pending()).start().await.expect("no port");
+    let http = rpcnet_http::Gateway::builder(server.channel()).into_service().await.map(drop);
+    let grpc = GrpcGateway::builder(server.channel(), Proto::parse(PROTO).expect("a valid file"));
+    let grpc = grpc.start(ANY_PORT).await.map(drop);
+    for error in [http.expect_err("no login").to_string(), grpc.expect_err("no login").to_string()] {
+        assert!(error.contains("`on_upgrade`"), "{error}");
+    }
+}
