@@ -134,7 +134,7 @@ impl<C: Channel> GatewayBuilder<C> {
         self
     }
 
-    /// Declares that a proxy terminates TLS, so that an address other than loopback causes no warning.
+    /// Permits listening without TLS on an address other than loopback, behind a proxy or mesh that terminates it.
     pub fn without_tls(mut self) -> Self {
         self.security.encryption = Encryption::Plaintext;
         self
@@ -274,7 +274,8 @@ impl<C: Channel> GatewayBuilder<C> {
     /// # Errors
     ///
     /// Returns an error if the server does not describe its services, if a header, origin or host name is invalid,
-    /// if the address cannot be bound, or if the chosen TLS does not protect the server.
+    /// if the address cannot be bound, or if the listener would bypass the server's TLS or login. An address other than
+    /// loopback needs [`with_tls`](Self::with_tls) or [`without_tls`](Self::without_tls).
     ///
     /// # Panics
     ///
@@ -282,14 +283,7 @@ impl<C: Channel> GatewayBuilder<C> {
     pub async fn start(self) -> Result<Gateway, StartError> {
         let bind_addr = self.bind_addr;
         let server = LocalServer::of(&self.channel);
-        let tls = match self.security.tls(bind_addr, ALPN, server.as_ref()) {
-            // Released programs start with such a listener.
-            Err(reason) if matches!(self.security.encryption, Encryption::Unchosen) => {
-                tracing::warn!("the HTTP gateway has no TLS: {reason}");
-                None
-            }
-            tls => tls.map_err(StartError::Configuration)?,
-        };
+        let tls = self.security.tls(bind_addr, ALPN, server.as_ref()).map_err(StartError::Configuration)?;
         let balancers = self.security.balancers().map_err(StartError::Configuration)?;
         let is_local = self.security.is_local(bind_addr);
         let state = self.into_state(is_local).await?;

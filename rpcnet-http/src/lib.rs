@@ -88,7 +88,8 @@
 //! # Security
 //!
 //! The gateway listens on 127.0.0.1 unless [`GatewayBuilder::with_bind_addr`] is used. For other machines, use
-//! [`GatewayBuilder::with_tls`], or a proxy that terminates TLS. Authenticate callers by their tokens, in an
+//! [`GatewayBuilder::with_tls`], or [`GatewayBuilder::without_tls`] behind a proxy that terminates TLS.
+//! Authenticate callers by their tokens, in an
 //! interceptor of the server. Their addresses and certificates are available there only on
 //! [`Server::channel`](rpcnet::Server::channel). Do not add a
 //! [`SendBearerToken`](rpcnet::interceptors::SendBearerToken) to the gateway's client, because it would authenticate

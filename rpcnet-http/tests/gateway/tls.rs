@@ -43,3 +43,12 @@ async fn tls_12_is_served_only_if_it_is_allowed() -> TestResult {
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn gateway_for_other_machines_does_not_start_without_a_choice_of_tls() -> TestResult {
+    let server = Server::builder(ServerConfig::without_port().build()?).reflection().start().await?;
+    let started = Gateway::builder(server.channel()).with_bind_addr(([0, 0, 0, 0], 0)).start().await;
+    let error = started.err().ok_or("the gateway has started")?.to_string();
+    assert!(error.contains("`with_tls`") && error.contains("`without_tls`"), "{error}");
+    Ok(())
+}

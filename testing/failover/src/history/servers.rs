@@ -77,7 +77,7 @@ pub(super) async fn gateway(seed: Seed) -> Outcome {
     let directors = seed.channel_to(&Node::DIRECTORS)?;
     // The gateway needs a director to start, which a fault may prevent.
     let _gateway = loop {
-        match Gateway::builder(directors.clone()).with_bind_addr(Node::Gateway.addr()).start().await {
+        match Gateway::builder(directors.clone()).with_bind_addr(Node::Gateway.addr()).without_tls().start().await {
             Ok(gateway) => break gateway,
             Err(error) => writeln!(stderr(), "cannot start the gateway: {error}")?,
         }
