@@ -97,8 +97,8 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
         self
     }
 
-    /// Sets whether the gateway serves gRPC's reflection (default: yes). It shows the `.proto` files to every client
-    /// that can connect, without a token.
+    /// Sets whether the gateway serves gRPC's reflection (default: no), which tools such as grpcurl use. It shows the
+    /// `.proto` files to every client, unless the channel is that of a local server with `authenticate`.
     pub fn with_reflection(mut self, is_served: bool) -> Self {
         self.settings.has_reflection = is_served;
         self

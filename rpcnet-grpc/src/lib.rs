@@ -2,7 +2,7 @@
 //!
 //! A [`GrpcGateway`] binds the services of a `.proto` file to traits by their names, and passes each call to a
 //! [`Channel`](rpcnet::Channel): that of a server in the same process, a connection, or a cluster. It also serves the
-//! standard services for health checks and reflection.
+//! standard service for health checks, and on request that for [reflection](GrpcGatewayBuilder::with_reflection).
 //!
 //! ```
 //! use rpcnet::{Server, ServerConfig};

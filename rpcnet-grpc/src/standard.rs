@@ -42,7 +42,7 @@ pub(crate) fn router(
 }
 
 fn reflector(proto: &Proto, mut services: Vec<&str>) -> Result<Reflector, StartError> {
-    let invalid = |error| StartError::Configuration(format!("{error}: fix the file, or use `with_reflection(false)`"));
+    let invalid = |error| StartError::Configuration(format!("{error}: fix the file, or remove `with_reflection`"));
     let mut reflector = Reflector::from_descriptor_set_bytes(&proto.descriptor_set()).map_err(invalid)?;
     if !reflector.service_names().iter().any(|name| name == HEALTH_SERVICE_NAME) {
         let health = Proto::parse_files(&[("grpc/health/v1/health.proto", HEALTH_PROTO)])?;

@@ -44,7 +44,7 @@ impl Default for Settings {
             default_timeout: None,
             browsers: BrowserPolicy::default(),
             is_local: false,
-            has_reflection: true,
+            has_reflection: false,
             compresses_responses: false,
         }
     }

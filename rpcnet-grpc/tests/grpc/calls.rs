@@ -148,9 +148,9 @@ async fn bidirectional_calls_send_headers_before_the_first_request() -> TestResu
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn reflection_lists_and_describes_services_unless_it_is_off() -> TestResult {
-    let on = start().await?;
-    let off = start_with(ServerConfig::development(), |gateway| gateway.with_reflection(false)).await?;
+async fn reflection_lists_and_describes_services_only_on_request() -> TestResult {
+    let off = start().await?;
+    let on = start_with(ServerConfig::development(), |gateway| gateway.with_reflection(true)).await?;
     let questions =
         [("\x3a\0", "shop.Shop"), ("\x22\x09shop.Shop", "Flood"), ("\x22\x15grpc.health.v1.Health", "Watch")];
     for version in ["v1", "v1alpha"] {

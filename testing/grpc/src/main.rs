@@ -81,6 +81,7 @@ async fn main() -> Outcome {
 async fn start_gateways<C: Channel>(
     builder: impl Fn() -> GrpcGatewayBuilder<C>,
 ) -> Outcome<Vec<(&'static str, GrpcGateway)>> {
+    let builder = || builder().with_reflection(true);
     let mut plaintext = builder();
     if let Ok(origin) = env::var("ORIGIN") {
         plaintext = plaintext.with_allowed_origin(origin);

@@ -283,7 +283,7 @@ async fn gateways_accept_cookies_except_from_foreign_pages() {
     let http = rpcnet_http::Gateway::builder(channel.clone()).with_bind_addr(([127, 0, 0, 1], 0));
     let http = http.start().await.expect("a gateway");
     let proto = Proto::parse(PROTO).expect("a valid file");
-    let grpc = GrpcGateway::builder(channel, proto).start(ANY_PORT).await.expect("a gateway");
+    let grpc = GrpcGateway::builder(channel, proto).with_reflection(true).start(ANY_PORT).await.expect("a gateway");
     for (addr, start) in [
         (http.local_addr(), "POST /Inbox.me"),
         (http.local_addr(), "GET /openapi.json"),

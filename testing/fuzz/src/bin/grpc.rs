@@ -74,6 +74,7 @@ fn start() -> (Runtime, GrpcService<InProcess>) {
     let text = rpcnet_protobuf::generate(std::slice::from_ref(&description), Some("fuzz"), None).expect("a file");
     let gateway = GrpcGateway::builder(InProcess::new(NotesServer::new(Handler)), Proto::parse(&text).expect("a file"))
         .with_description(description)
+        .with_reflection(true)
         .with_max_request_size(REQUEST_BYTES_MAX)
         .with_compressed_responses(true);
     let service = runtime.block_on(gateway.into_service()).expect("a matching file");
