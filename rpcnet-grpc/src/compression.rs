@@ -9,7 +9,7 @@ use std::{
 
 use bytes::Bytes;
 use connectrpc::{
-    CompressionPolicy, CompressionProvider, CompressionRegistry, ConnectError, Protocol,
+    CompressionPolicy, CompressionProvider, CompressionRegistry, ConnectError, ErrorCode, Protocol,
     envelope::{HEADER_SIZE, flags},
 };
 use flate2::{
@@ -23,9 +23,24 @@ use hyper::{
 
 use crate::errors;
 
-/// Returns the codings that tonic, grpcio and grpc-go can send.
-pub(crate) fn registry() -> CompressionRegistry {
-    CompressionRegistry::new().register(Coding::Gzip).register(Coding::Deflate).register(Coding::Zstd)
+/// Returns the codings that tonic, grpcio and grpc-go can send. The protocols differ in their status for damaged data.
+pub(crate) fn registry(protocol: Protocol) -> CompressionRegistry {
+    let damaged = if protocol == Protocol::Connect { ErrorCode::InvalidArgument } else { ErrorCode::Internal };
+    let codings = [Coding::Gzip, Coding::Deflate, Coding::Zstd].into_iter();
+    codings.fold(CompressionRegistry::new(), |registry, coding| registry.register(Provider { coding, damaged }))
+}
+
+/// Returns the supported codings if a request names another one. connectrpc's refusal does not list them in a header.
+pub(crate) fn alternatives(
+    registry: &CompressionRegistry,
+    request: &HeaderMap,
+    protocol: Protocol,
+) -> Option<HeaderValue> {
+    let coding = request.get(protocol.content_encoding_header())?;
+    if coding.to_str().is_ok_and(|coding| coding == "identity" || registry.supports(coding)) {
+        return None;
+    }
+    HeaderValue::from_str(registry.accept_encoding_header()).ok()
 }
 
 pub(crate) fn policy(compresses_responses: bool) -> CompressionPolicy {
@@ -80,29 +95,35 @@ enum Coding {
     Zstd,
 }
 
-impl CompressionProvider for Coding {
+struct Provider {
+    coding: Coding,
+    /// The status for data that cannot be decompressed.
+    damaged: ErrorCode,
+}
+
+impl CompressionProvider for Provider {
     fn name(&self) -> &'static str {
-        match self {
-            Self::Gzip => "gzip",
-            Self::Deflate => "deflate",
-            Self::Zstd => "zstd",
+        match self.coding {
+            Coding::Gzip => "gzip",
+            Coding::Deflate => "deflate",
+            Coding::Zstd => "zstd",
         }
     }
 
     fn compress(&self, data: &[u8]) -> Result<Bytes, ConnectError> {
-        let compressed = match self {
-            Self::Gzip => read_all(GzEncoder::new(data, Compression::fast())),
-            Self::Deflate => read_all(ZlibEncoder::new(data, Compression::fast())),
-            Self::Zstd => zstd::bulk::compress(data, ZSTD_FAST_LEVEL),
+        let compressed = match self.coding {
+            Coding::Gzip => read_all(GzEncoder::new(data, Compression::fast())),
+            Coding::Deflate => read_all(ZlibEncoder::new(data, Compression::fast())),
+            Coding::Zstd => zstd::bulk::compress(data, ZSTD_FAST_LEVEL),
         };
         compressed.map(Bytes::from).map_err(|error| ConnectError::internal(error.to_string()))
     }
 
     fn decompressor<'a>(&self, data: &'a [u8]) -> Result<Box<dyn Read + 'a>, ConnectError> {
-        Ok(match self {
-            Self::Gzip => Box::new(MultiGzDecoder::new(data)),
-            Self::Deflate => Box::new(ZlibDecoder::new(data)),
-            Self::Zstd => {
+        Ok(match self.coding {
+            Coding::Gzip => Box::new(MultiGzDecoder::new(data)),
+            Coding::Deflate => Box::new(ZlibDecoder::new(data)),
+            Coding::Zstd => {
                 Box::new(zstd::Decoder::with_buffer(data).map_err(|error| ConnectError::internal(error.to_string()))?)
             }
         })
@@ -112,10 +133,10 @@ impl CompressionProvider for Coding {
     fn decompress_with_limit(&self, data: &[u8], bytes_max: usize) -> Result<Bytes, ConnectError> {
         let message =
             read_all(self.decompressor(data)?.take((bytes_max as u64).saturating_add(1))).map_err(|error| {
-                ConnectError::invalid_argument(format!(
-                    "the request's decompression with {} failed: {error}",
-                    self.name()
-                ))
+                ConnectError::new(
+                    self.damaged,
+                    format!("the request's decompression with {} failed: {error}", self.name()),
+                )
             })?;
         if message.len() > bytes_max {
             return Err(errors::too_large(&format!("the decompressed request is larger than {bytes_max} bytes")));

@@ -7,7 +7,7 @@ use std::{pin::Pin, sync::Arc};
 
 use bytes::{Bytes, BytesMut};
 use connectrpc::{
-    ConnectError,
+    ConnectError, Protocol,
     dispatcher::RequestStream,
     envelope::{Envelope, HEADER_SIZE, flags},
 };
@@ -66,10 +66,10 @@ impl<B: Body<Data = Bytes> + Send + 'static> Reader<B> {
     }
 
     /// Returns the decompressed messages of a stream. A stream that is cut or malformed ends with an error.
-    pub(crate) fn messages(self, encoding: Option<String>) -> RequestStream {
-        Box::pin(stream::try_unfold((self, encoding), |(mut reader, encoding)| async move {
+    pub(crate) fn messages(self, encoding: Option<String>, protocol: Protocol) -> RequestStream {
+        Box::pin(stream::try_unfold((self, encoding), move |(mut reader, encoding)| async move {
             let Some(envelope) = reader.next_envelope().await? else { return Ok(None) };
-            let message = reader.decompress(envelope, encoding.as_deref())?;
+            let message = reader.decompress(envelope, encoding.as_deref(), protocol)?;
             Ok(Some((message, (reader, encoding))))
         }))
     }
@@ -95,14 +95,21 @@ impl<B: Body<Data = Bytes> + Send + 'static> Reader<B> {
         }
     }
 
-    fn decompress(&self, envelope: Envelope, encoding: Option<&str>) -> Result<Bytes, ConnectError> {
+    fn decompress(
+        &self,
+        envelope: Envelope,
+        encoding: Option<&str>,
+        protocol: Protocol,
+    ) -> Result<Bytes, ConnectError> {
         if !envelope.is_compressed() {
             return Ok(envelope.data);
         }
         let Some(encoding) = encoding.filter(|encoding| *encoding != "identity") else {
             return Err(ConnectError::internal("a message is compressed, but the request names no compression"));
         };
-        self.state.compression.decompress_with_limit(encoding, envelope.data, self.bytes_max)
+        let state = &self.state;
+        let codings = if protocol == Protocol::Connect { &state.compression } else { &state.grpc_compression };
+        codings.decompress_with_limit(encoding, envelope.data, self.bytes_max)
     }
 
     /// Checks the prefix of the next message, if it has arrived.

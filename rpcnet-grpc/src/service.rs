@@ -179,6 +179,7 @@ impl<C: Channel> CallerService<C> {
         };
         // Proxies know that gRPC streams, but take the other protocols for ordinary HTTP.
         let is_web_stream = protocol != Protocol::Grpc && self.method(&head).is_some_and(|m| streams_responses(&m));
+        let codings = compression::alternatives(&self.state.compression, &head.headers, protocol);
         let (origin, mut response) = match browsers::check(&self.state.settings, &head, protocol) {
             Err(error) => (None, fail(refused(error))),
             Ok(origin) if head.method == Method::OPTIONS => {
@@ -186,6 +187,9 @@ impl<C: Channel> CallerService<C> {
             }
             Ok(origin) => (origin, self.admit(head, body, protocol, mode).await.unwrap_or_else(fail)),
         };
+        if let Some(codings) = codings {
+            response.headers_mut().insert(protocol.accept_encoding_header(), codings);
+        }
         if is_web_stream {
             response_headers::mark_as_stream(response.headers_mut());
         }
@@ -247,8 +251,12 @@ impl<C: Channel> CallerService<C> {
         }
         head.extensions.insert(channel);
         head.extensions.insert(Arc::clone(exchange));
+        let mut protocols = self.protocols.clone();
+        if protocol != Protocol::Connect && head.headers.contains_key(protocol.content_encoding_header()) {
+            protocols = protocols.with_compression(self.state.grpc_compression.clone());
+        }
         let request = Request::from_parts(head, Full::new(body.unwrap_or_default()));
-        let Ok(response) = self.protocols.clone().call(request).await;
+        let Ok(response) = protocols.call(request).await;
         Ok(response)
     }
 
@@ -280,7 +288,7 @@ impl<C: Channel> CallerService<C> {
         if streams_requests(&method) {
             let encoding = head.headers.get(detected.protocol.content_encoding_header());
             let encoding = encoding.and_then(|name| name.to_str().ok()).map(str::to_owned);
-            *exchange.requests.lock() = Some(reader.messages(encoding));
+            *exchange.requests.lock() = Some(reader.messages(encoding, detected.protocol));
             return Ok(None);
         }
         let start = Instant::now();

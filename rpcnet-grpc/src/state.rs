@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use connectrpc::CompressionRegistry;
+use connectrpc::{CompressionRegistry, Protocol};
 use rpcnet::{Channel, Metadata};
 use rpcnet_gateway::{BrowserPolicy, Budget, Drain, LocalServer, StalledStreams};
 use tokio::task::JoinSet;
@@ -76,6 +76,8 @@ pub(crate) struct State {
     /// The requests that wait for data inside another HTTP server.
     pub(crate) awaited: Arc<Awaited>,
     pub(crate) compression: CompressionRegistry,
+    /// The same codings, with the statuses of gRPC and gRPC-Web.
+    pub(crate) grpc_compression: CompressionRegistry,
     /// The protocol limits the metadata of calls to a remote server.
     pub(crate) metadata_bytes_max: usize,
     /// `None` for a server in the same process, where streams share no connection.
@@ -96,7 +98,8 @@ impl State {
         Self {
             memory: budget(settings.memory_bytes()),
             unread_uploads: budget(settings.memory_bytes() / UNREAD_UPLOADS_DIVISOR),
-            compression: compression::registry(),
+            compression: compression::registry(Protocol::Connect),
+            grpc_compression: compression::registry(Protocol::Grpc),
             awaited: Arc::default(),
             metadata_bytes_max: if server.is_some() { Metadata::LOCAL_BYTES_MAX } else { Metadata::MAX_BYTES },
             stalled: server.is_none().then(|| Arc::new(StalledStreams::new(settings.stalled_streams_max))),

@@ -48,7 +48,7 @@ async fn requests_of_each_coding_are_read_within_the_size_limit() -> TestResult 
         let mut answer = send(compressed(coding, &"a".repeat(1 << 20))?).await?;
         assert_eq!(answer.code().await?, Code::ResourceExhausted, "{coding} {method}");
         let cut = compress(coding, &note(text).encode_to_vec())?[..12].to_vec();
-        assert_eq!(send(envelope(1, cut)).await?.code().await?, Code::InvalidArgument, "{coding} {method}");
+        assert_eq!(send(envelope(1, cut)).await?.code().await?, Code::Internal, "{coding} {method}");
     }
     Ok(())
 }
@@ -85,6 +85,18 @@ async fn responses_stay_plain_without_the_setting_or_without_the_consent_of_the_
             assert!(!answer.headers.contains_key("grpc-encoding"));
             assert_eq!(answer.text().await?, large);
         }
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn refusal_of_an_unknown_coding_lists_the_supported_ones() -> TestResult {
+    let setup = start().await?;
+    for method in ["Echo", "Split", "Join"] {
+        let mut answer = setup.client.send(method, &[("grpc-encoding", "snappy")], envelope(1, "data")).await?;
+        let accepted = answer.headers["grpc-accept-encoding"].to_str()?;
+        assert!(CODINGS.iter().all(|coding| accepted.contains(coding)), "{method}: {accepted}");
+        assert_eq!(answer.code().await?, Code::Unimplemented, "{method}");
     }
     Ok(())
 }
