@@ -93,8 +93,11 @@ impl Slots {
         if handshakes >= self.handshakes_max {
             Outcome::close()
         } else if handshakes > self.handshakes_max / 2 {
-            self.retried.truncate(RETRIED_MAX - 1);
-            self.retried.push_front(client);
+            // Each packet of a hello is an attempt.
+            if self.retried.front() != Some(&client) {
+                self.retried.truncate(RETRIED_MAX - 1);
+                self.retried.push_front(client);
+            }
             Outcome::retry()
         } else if self.retried.contains(&client) {
             Outcome::retry()
@@ -201,6 +204,15 @@ mod tests {
             assert_eq!(slots.decide(client(port), 3), Outcome::retry());
         }
         assert_eq!(slots.retried.len(), RETRIED_MAX);
+    }
+
+    #[test]
+    fn hello_of_two_packets_is_remembered_once() {
+        let mut slots = slots();
+        for _ in 0..2 {
+            assert_eq!(slots.decide(client(1), 3), Outcome::retry());
+        }
+        assert_eq!(slots.retried, [client(1)]);
     }
 
     #[test]

@@ -17,7 +17,7 @@ impl Tag {
 
     /// Returns the start of a packet's destination connection id (RFC 8999, section 5).
     ///
-    /// In its first packet, a client uses a random id. The probability that it starts with a given tag is one in 4
+    /// In its first packets, a client uses a random id. The probability that it starts with a given tag is one in 4
     /// billion.
     pub(crate) fn of_destination(packet: &[u8]) -> Option<Self> {
         const LONG_HEADER: u8 = 0x80;

@@ -186,7 +186,7 @@ fn has_long_header(packet: &[u8]) -> bool {
 }
 
 /// Returns whether the system may have rejected a batch because it does not support batches (EINVAL or EIO).
-fn may_be_its_size(error: &io::Error) -> bool {
+pub(super) fn may_be_its_size(error: &io::Error) -> bool {
     const EIO: i32 = 5;
     error.kind() == io::ErrorKind::InvalidInput || error.raw_os_error() == Some(EIO)
 }

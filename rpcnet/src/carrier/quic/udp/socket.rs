@@ -18,6 +18,7 @@ use super::{
     batch::Batch,
     receiver::Buffers,
     refusals::Peers,
+    sender::may_be_its_size,
 };
 use crate::sys::{self, RECEIVES_BATCHES, Readiness, SENDS_BATCHES, SENDS_ECN};
 
@@ -167,9 +168,9 @@ impl RawSocket {
             sent.unwrap_or_else(|| self.state.try_send((&*self.system).into(), &transmit))
         });
         // Some errors are not reported to the peer's connections: the system may have rejected a batch only because it
-        // does not support batches, and a refusal may concern a packet to another peer.
+        // does not support batches, and the sender then tries single packets. A refusal may concern another peer.
         if let Err(error) = &sent
-            && batch.segments == 1
+            && (batch.segments == 1 || !may_be_its_size(error))
             && ![io::ErrorKind::WouldBlock, io::ErrorKind::ConnectionRefused].contains(&error.kind())
         {
             self.peers.report(transmit.destination, error);

@@ -299,6 +299,18 @@ async fn unsendable_packet_is_reported_as_unreachable() {
 }
 
 #[cfg(linux)]
+#[tokio::test]
+async fn forbidden_hello_of_two_packets_is_reported_as_unreachable() {
+    let socket = open("127.0.0.1:0");
+    // The system refuses loopback's broadcast address, because the socket lacks `SO_BROADCAST`.
+    let peer = SocketAddr::from(([127, 255, 255, 255], socket.local_addr().port()));
+    let refusals = Refusals::about(peer, &socket);
+    send(&socket, socket.local_addr(), peer, 1200, &[1; 2400]).expect_err("not sent");
+    let reported = futures::FutureExt::now_or_never(refusals.unreachable()).map(io::Error::kind);
+    assert_eq!(reported, Some(io::ErrorKind::PermissionDenied));
+}
+
+#[cfg(linux)]
 #[test]
 fn packet_is_sent_again_after_the_icmp_error_of_an_earlier_one() {
     use nix::libc::{EACCES, EAGAIN, ECONNREFUSED, EMSGSIZE, EPROTO};
