@@ -351,3 +351,19 @@ async fn restart_keeps_the_access_control_list_of_a_socket_file() {
     getxattr(&path, ATTRIBUTE, &mut kept[..]).expect("a list");
     assert_eq!(kept, list);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bbr_carries_large_messages_with_a_large_mtu() {
+    const BBR: rpcnet::CongestionController = rpcnet::CongestionController::Bbr;
+    for mtu in [32_000, u16::MAX] {
+        let config = ServerConfig::development().with_congestion_controller(BBR).with_max_mtu(mtu);
+        let server = rpcnet::Server::builder(config.build().expect("valid")).register("echo", async |bytes| Ok(bytes));
+        let server = server.start().await.expect("a free port");
+        let config = ClientConfig::development().with_congestion_controller(BBR).with_max_mtu(mtu);
+        let client = rpcnet::Client::connect(server.local_addr(), config.build().expect("valid")).await;
+        let client = client.expect("a server");
+        for _ in 0..30 {
+            assert_eq!(client.call("echo", vec![7_u8; 200_000]).await.expect("a response").len(), 200_000);
+        }
+    }
+}

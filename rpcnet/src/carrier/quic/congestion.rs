@@ -58,7 +58,7 @@ impl Controllers {
 impl Endpoint for Controllers {
     type CongestionController = Controller;
 
-    fn new_congestion_controller(&mut self, path: PathInfo<'_>) -> Controller {
+    fn new_congestion_controller(&mut self, mut path: PathInfo<'_>) -> Controller {
         let is_loopback = is_local(path.remote_address.clone().into());
         let choice = self.choice.unwrap_or(if is_loopback { Choice::Cubic } else { Choice::Bbr });
         Controller {
@@ -70,11 +70,18 @@ impl Endpoint for Controllers {
             follows_path: self.choice.is_none(),
             algorithm: match choice {
                 Choice::Cubic => Algorithm::Cubic(Cubic::default().new_congestion_controller(path)),
-                Choice::Bbr => Algorithm::Bbr(Box::new(Bbr::default().new_congestion_controller(path))),
+                Choice::Bbr => {
+                    path.max_datagram_size = path.max_datagram_size.min(BBR_PACKET_BYTES_MAX);
+                    Algorithm::Bbr(Box::new(Bbr::default().new_congestion_controller(path)))
+                }
             },
         }
     }
 }
+
+/// The largest packet size that BBR is told. s2n-quic-core 0.91 multiplies it by 4 in a `u16` for the minimum window,
+/// which then still holds the largest UDP packet.
+const BBR_PACKET_BYTES_MAX: u16 = u16::MAX / 4;
 
 /// The congestion controller of one path.
 #[derive(Clone, Debug)]
@@ -249,7 +256,10 @@ impl CongestionController for Controller {
 
     fn on_mtu_update<P: Publisher>(&mut self, max_datagram_size: u16, events: &mut P) {
         self.max_datagram_size = max_datagram_size;
-        forward!(&mut self.algorithm, on_mtu_update(max_datagram_size, events));
+        match &mut self.algorithm {
+            Algorithm::Cubic(cubic) => cubic.on_mtu_update(max_datagram_size, events),
+            Algorithm::Bbr(bbr) => bbr.on_mtu_update(max_datagram_size.min(BBR_PACKET_BYTES_MAX), events),
+        }
     }
 
     fn on_packet_discarded<P: Publisher>(&mut self, sent_bytes: usize, events: &mut P) {
