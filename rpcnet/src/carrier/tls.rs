@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rustls::{
-    SignatureScheme,
+    NamedGroup, SignatureScheme,
     client::ResolvesClientCert,
     crypto::{CryptoProvider, aws_lc_rs},
     server::{ClientHello, ResolvesServerCert},
@@ -32,16 +32,18 @@ pub(crate) fn server_tls(
     config: &ServerConfig,
     protocols: &[&[u8]],
 ) -> Result<(Arc<rustls::ServerConfig>, Rejection), ConfigError> {
-    server_tls_with(config, protocols, Versions::Tls13)
+    server_tls_with(config, protocols, Versions::Tls13, &[])
 }
 
-/// Like [`server_tls`], with a choice of versions.
+/// Like [`server_tls`], with a choice of versions, for a client that offers `client_groups` for the key exchange.
 pub(crate) fn server_tls_with(
     config: &ServerConfig,
     protocols: &[&[u8]],
     versions: Versions,
+    client_groups: &[NamedGroup],
 ) -> Result<(Arc<rustls::ServerConfig>, Rejection), ConfigError> {
-    let (tls, rejection) = server_tls_of(config, protocols, versions, &config.settings().connection.cipher_suites)?;
+    let suites = &config.settings().connection.cipher_suites;
+    let (tls, rejection) = server_tls_of(config, protocols, versions, suites, client_groups)?;
     Ok((Arc::new(tls), rejection))
 }
 
@@ -50,9 +52,14 @@ fn server_tls_of(
     protocols: &[&[u8]],
     versions: Versions,
     suites: &[CipherSuite],
+    client_groups: &[NamedGroup],
 ) -> Result<(rustls::ServerConfig, Rejection), ConfigError> {
     let settings = config.settings();
-    let (provider, versions) = provider_for(versions, suites);
+    let (mut provider, versions) = provider_for(versions, suites);
+    // rustls ranks P-384 above the other curves, and asks for a second hello if the client has sent no key for it.
+    if !prefers_p384(client_groups) {
+        Arc::make_mut(&mut provider).kx_groups.retain(|group| group.name() != NamedGroup::secp384r1);
+    }
     let rejection = Rejection::default();
     let builder = rustls::ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(versions)
@@ -140,8 +147,21 @@ fn provider_for(
     }
 }
 
+/// Returns the algorithms of TLS. A provider that the program has installed as rustls's default has no effect on them.
 fn provider(suites: &[CipherSuite]) -> Arc<CryptoProvider> {
-    Arc::new(CryptoProvider { cipher_suites: suites.iter().map(supported).collect(), ..aws_lc_rs::default_provider() })
+    use aws_lc_rs::kx_group::{SECP256R1, SECP384R1, X25519, X25519MLKEM768};
+    Arc::new(CryptoProvider {
+        cipher_suites: suites.iter().map(supported).collect(),
+        // A client sends keys for the first two groups. The second key is a part of the first, and so costs no time.
+        kx_groups: vec![X25519MLKEM768, X25519, SECP256R1, SECP384R1],
+        ..aws_lc_rs::default_provider()
+    })
+}
+
+/// Returns whether a client lists P-384 before the other supported curves.
+fn prefers_p384(client_groups: &[NamedGroup]) -> bool {
+    const CURVES: [NamedGroup; 3] = [NamedGroup::X25519, NamedGroup::secp256r1, NamedGroup::secp384r1];
+    client_groups.iter().find(|group| CURVES.contains(group)) == Some(&NamedGroup::secp384r1)
 }
 
 fn supported(suite: &CipherSuite) -> rustls::SupportedCipherSuite {

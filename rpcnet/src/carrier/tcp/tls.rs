@@ -2,9 +2,9 @@
 
 use std::io;
 
-use rustls::{AlertDescription, CommonState};
+use rustls::{AlertDescription, CommonState, server::Acceptor};
 use tokio::time::timeout;
-use tokio_rustls::{TlsAcceptor, TlsConnector, server::TlsStream};
+use tokio_rustls::{LazyConfigAcceptor, TlsConnector, server::TlsStream};
 
 use super::Socket;
 use crate::{
@@ -92,8 +92,11 @@ async fn handshake(
     accounts: &Accounts,
     peer: &RemoteEnd,
 ) -> Option<TlsStream<Socket>> {
-    let (settings, rejection) = tls::server_tls_with(config, protocols, versions).ok()?;
-    match TlsAcceptor::from(settings).accept(socket).into_fallible().await {
+    let start = LazyConfigAcceptor::new(Acceptor::default(), socket).await;
+    let start = start.inspect_err(|error| log_failure(config, accounts, peer, error)).ok()?;
+    let client_groups = start.client_hello().named_groups().unwrap_or_default();
+    let (settings, rejection) = tls::server_tls_with(config, protocols, versions, client_groups).ok()?;
+    match start.into_stream(settings).into_fallible().await {
         Ok(stream) => Some(stream),
         Err((error, mut stream)) => {
             let alert = match cause(&error) {

@@ -26,7 +26,7 @@ pub(crate) fn quic_server_tls(config: &ServerConfig) -> Result<(Arc<rustls::Serv
     if suites.contains(&INITIAL_SUITE) {
         return server_tls(config, &[ALPN]);
     }
-    let (mut tls, rejection) = server_tls_of(config, &[ALPN], Versions::Tls13, &with_initial(suites))?;
+    let (mut tls, rejection) = server_tls_of(config, &[ALPN], Versions::Tls13, &with_initial(suites), &[])?;
     let suites = suites.iter().map(|suite| supported(suite).suite()).collect();
     tls.cert_resolver = Arc::new(WithCommonSuite { suites, identity: tls.cert_resolver });
     Ok((Arc::new(tls), rejection))
