@@ -15,6 +15,7 @@ use hyper::{
     service::service_fn,
 };
 use hyper_util::rt::{TokioIo, TokioTimer};
+use rpcnet::__internal::sockets::skip_proxy_header;
 use tokio::{
     net::{TcpListener, TcpStream},
     task::{AbortHandle, JoinSet},
@@ -50,7 +51,10 @@ pub(crate) async fn serve(listener: TcpListener, state: Arc<State>) {
     }
 }
 
-async fn serve_connection(stream: TcpStream, state: Arc<State>) {
+async fn serve_connection(mut stream: TcpStream, state: Arc<State>) {
+    if time::timeout(HEADER_TIMEOUT, skip_proxy_header(&mut stream)).await.is_err() {
+        return;
+    }
     let service = service_fn(|request: Request<Incoming>| {
         let state = Arc::clone(&state);
         async move { Ok::<_, Infallible>(respond(&state, request).await) }
@@ -105,6 +109,19 @@ mod tests {
             assert_eq!(get(path).await, Duration::ZERO, "{path}");
         }
         assert!(get("/history").await > Duration::ZERO);
+    }
+
+    #[tokio::test]
+    async fn health_check_may_begin_with_a_proxy_header() -> std::io::Result<()> {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let mut probe = TcpStream::connect(listener.local_addr()?).await?;
+        let endpoint = tokio::spawn(serve(listener, Arc::default()));
+        probe.write_all(b"PROXY UNKNOWN\r\nGET /livez HTTP/1.0\r\nHost: localhost\r\n\r\n").await?;
+        let mut response = String::new();
+        probe.read_to_string(&mut response).await?;
+        assert!(response.starts_with("HTTP/1.0 200"), "{response}");
+        endpoint.abort();
+        Ok(())
     }
 
     #[tokio::test]

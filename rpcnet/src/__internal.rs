@@ -123,6 +123,15 @@ pub mod random {
 /// TCP sockets for HTTP servers, and checks of addresses and UDP ports.
 pub mod sockets {
     pub use crate::sys::{is_gone, limit_unacknowledged, limit_unsent, listen_tcp, wait_closed};
+
+    #[cfg(tcp)]
+    pub use crate::carrier::skip_proxy_header;
+
+    /// Does nothing, because a server without the feature `tcp` cannot be behind a TCP balancer.
+    #[cfg(not(tcp))]
+    pub fn skip_proxy_header(_: &mut tokio::net::TcpStream) -> impl Future<Output = ()> + use<> {
+        std::future::ready(())
+    }
 }
 
 /// The state and the settings of a server, for `rpcnet-gateway`.

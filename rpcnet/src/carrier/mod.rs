@@ -68,6 +68,8 @@ mod tls;
 mod watchdog;
 
 #[cfg(tcp)]
+pub use tcp::proxy_protocol::skip_proxy_header;
+#[cfg(tcp)]
 #[cfg_attr(not(feature = "gateway"), allow(unreachable_pub, reason = "only gateways get these items"))]
 pub use tcp::proxy_protocol::{ProxyHeaderError, read_proxy_header};
 

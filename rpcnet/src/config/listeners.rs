@@ -128,7 +128,7 @@ impl ServerConfigBuilder {
         ///
         /// Each is an IP address or a network such as `10.0.0.0/24`. Their connections must begin with the header, and
         /// handlers and limits see the address in it. Other peers connect without a header, and are refused with one.
-        /// The port of `with_probe_addr` never expects a header.
+        /// The port of `with_probe_addr` ignores a header, and needs none.
         pub fn with_proxy_protocol_from(balancers: impl IntoIterator<Item = impl Into<String>>)
             => listeners.proxy_protocol_from = balancers.into_iter().map(Into::into).collect();
 

@@ -314,7 +314,15 @@ async fn establish(
     peer: RemoteEnd,
 ) -> Option<(AdmittedClient, TcpSocket)> {
     let deadline = Instant::now() + shared.config.settings().handshake_timeout;
-    let mut socket = carrier::prepare_tcp(TcpStream::from_std(stream).ok()?);
+    let mut stream = TcpStream::from_std(stream).ok()?;
+    if shared.config.settings().listeners.is_for_probes(uses_tls) {
+        let skipped = async {
+            carrier::skip_proxy_header(&mut stream).await;
+            Some(())
+        };
+        in_time(shared, deadline, skipped).await.ok().flatten()?;
+    }
+    let mut socket = carrier::prepare_tcp(stream);
     // A connection without a single byte is a balancer's check of the port, and is not logged.
     let has_proxy_header = async {
         let first = socket.fill_buf().await.ok().filter(|first| !first.is_empty())?;

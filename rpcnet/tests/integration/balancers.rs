@@ -171,3 +171,16 @@ async fn client_whose_handshake_crosses_a_drain_reaches_the_successor() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn probe_port_skips_an_optional_header() {
+    let server = serve(behind("127.0.0.0/8").with_probe_addr("127.0.0.1:0")).await;
+    for header in [Vec::new(), version_1("192.0.2.7"), [SIGNATURE, &[0x20, 0, 0, 0]].concat()] {
+        let addr = balancer(server.probe_addr().expect("configured"), header).await;
+        let mut probe = TcpStream::connect(addr).await.expect("a balancer");
+        probe.write_all(b"GET /readyz HTTP/1.1\r\nHost: a\r\n\r\n").await.expect("sent");
+        let mut response = String::new();
+        probe.read_to_string(&mut response).await.expect("a response");
+        assert!(response.starts_with("HTTP/1.1 200"), "{response}");
+    }
+}

@@ -39,6 +39,17 @@ pub async fn read_proxy_header(stream: &mut TcpStream, balancer: SocketAddr) -> 
     }
 }
 
+/// Waits for the first bytes of a health check, and discards its header if it has one. Balancers send one to all ports
+/// of a server, but a kubelet sends none.
+pub async fn skip_proxy_header(stream: &mut TcpStream) {
+    let mut first = [0; SIGNATURE_V1.len()];
+    let Ok(count) = stream.peek(&mut first).await else { return };
+    if [SIGNATURE_V1, SIGNATURE_V2].iter().any(|signature| signature.starts_with(&first[..count])) {
+        // The rest of an invalid header fails as HTTP.
+        let _ = timeout(HEADER_TIME, read(stream, &mut Vec::new())).await;
+    }
+}
+
 /// Returns whether a connection begins with the signature of a header.
 pub(crate) fn is_header(first: &[u8]) -> bool {
     first.starts_with(SIGNATURE_V1) || first.starts_with(SIGNATURE_V2)
