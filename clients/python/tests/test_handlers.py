@@ -10,7 +10,6 @@ import sys
 import threading
 from contextlib import asynccontextmanager
 from dataclasses import replace
-from types import SimpleNamespace
 
 import msgpack
 import pytest
@@ -311,19 +310,13 @@ def test_patterns_match_as_in_rust():
     assert not any(is_allowed(names, [it]) for it in ("b.example", "uid:0", "spiffe://prod/A", "spiffe://prod/a/*"))
 
 
-async def test_worker_warns_about_options_that_its_module_lacks(api, targets, caplog, monkeypatch):
-    call_once = rpcnet._contract.call_once
-
-    async def describe(*arguments):
-        description = await call_once(*arguments)
-        for method in description["methods"]:
-            method |= {"allowed_callers": ["a.example"], "no_cancel": True}
-        return description
-
-    monkeypatch.setattr("rpcnet._contract.call_once", describe)
-    async with rpcnet.Worker("lacking", targets["unix"], [api.CallbackServer(SimpleNamespace(shout=str.upper))]):
-        await until(lambda: "ignores `no_cancel` of Callback.shout" in caplog.text)
-    assert "ignores `allow` of Callback.shout" in caplog.text
+async def test_refusal_by_allow_names_the_fix_at_both_ends(api, targets, config, caplog):
+    service = rpcnet.Service([(replace(api._Callback_shout, allow=["other.example"]), str.upper)])
+    async with rpcnet.Client(targets["unix"], config, services=[service]) as client:
+        for _ in range(2):
+            with pytest.raises(api.ProblemException, match="add a name from its certificate to `allow`"):
+                await api.BehaviourClient(client).call_back("a")
+    assert caplog.text.count("call refused: `allow` of Callback.shout") == 1
 
 
 def test_priority_is_an_entry_of_the_metadata():

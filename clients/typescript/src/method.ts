@@ -26,6 +26,8 @@ export interface Definition<A, R, E, Q> {
   idempotent?: boolean;
   timeout?: number; // In milliseconds.
   resume?(args: A, item: R): A; // Returns the arguments with which a stream continues after an item.
+  noCancel?: boolean; // Whether a handler that has started runs to its end.
+  allow?: string[]; // The names of the peers that may call a handler. Without it, all may.
   schema?: Schema;
 }
 

@@ -15,6 +15,7 @@ import * as forms from "./forms.js";
 import * as json from "./json.js";
 import * as lifecycle from "./lifecycle.js";
 import * as links from "./links.js";
+import * as methodOptions from "./method-options.js";
 import * as msgpack from "./msgpack.js";
 import * as native from "./native.js";
 import * as onePass from "./one-pass.js";
@@ -51,6 +52,7 @@ export async function runSuites(settings) {
     plain,
     behaviour,
     application,
+    methodOptions,
     computed,
     busyReaders,
     credit,

@@ -31,6 +31,31 @@ mod new {
     }
 }
 
+#[rpcnet::service]
+trait Bank {
+    #[rpc(allow = "billing.example", no_cancel)]
+    async fn transfer(&self);
+}
+
+impl Bank for () {
+    async fn transfer(&self) {}
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn modules_from_a_lock_file_have_allow_and_no_cancel() -> TestResult {
+    let folder = tempfile::tempdir()?;
+    let path = |name: &str| folder.path().join(name).display().to_string();
+    let server = start(BankServer::new(())).await?;
+    check(&["schema", "lock", &server.local_addr().to_string(), &path("schema.lock")], 0, "Bank")?;
+    for (language, file, option) in [("python", "api.py", "no_cancel=True"), ("typescript", "api.ts", "noCancel: true")]
+    {
+        check(&["gen", language, "--input", &path("schema.lock"), "--output", &path(file)], 0, "wrote")?;
+        let module = std::fs::read_to_string(path(file))?;
+        assert!(module.contains(option) && module.contains(r#"["billing.example"]"#), "{module}");
+    }
+    Ok(())
+}
+
 async fn start(service: impl Service) -> Result<Server, Box<dyn std::error::Error>> {
     Ok(Server::builder(ServerConfig::development().build()?).service(service).reflection().start().await?)
 }

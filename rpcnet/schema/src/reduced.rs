@@ -5,8 +5,8 @@ use std::mem;
 use crate::{Fields, ServiceDescription, Type, TypeDefinition, TypeDetails, texts};
 
 impl ServiceDescription {
-    /// Returns the description as a lock file stores it: without documentation, allowed callers, `no_cancel`, and the
-    /// reasons of [`Type::Opaque`]. Sorts the methods by name.
+    /// Returns the description as a lock file stores it: without documentation and the reasons of
+    /// [`Type::Opaque`]. Sorts the methods by name.
     #[doc(hidden)]
     #[must_use]
     pub fn for_lock_file(&self) -> Self {
@@ -32,10 +32,6 @@ impl ServiceDescription {
     #[must_use]
     pub fn for_documented_lock_file(&self) -> Self {
         let mut description = self.clone();
-        for method in &mut description.methods {
-            method.allowed_callers.clear();
-            method.no_cancel = false;
-        }
         description.type_details.retain(|_, details| {
             details.written_only.clear();
             details.losses.clear();
@@ -67,13 +63,25 @@ impl ServiceDescription {
         description
     }
 
+    /// Returns the description without the options `allow` and `no_cancel`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_protection(&self) -> Self {
+        let mut description = self.clone();
+        for method in &mut description.methods {
+            method.allowed_callers.clear();
+            method.no_cancel = false;
+        }
+        description
+    }
+
     /// Returns only the parts that all versions of rpcnet find by tracing `Deserialize`. In addition to
-    /// [`for_lock_file`](Self::for_lock_file), removes timeouts, how streams resume, how serializing differs from
-    /// deserializing, sets, the formats of texts, and the details of types.
+    /// [`for_lock_file`](Self::for_lock_file), removes timeouts, `allow`, `no_cancel`, how streams resume, how
+    /// serializing differs from deserializing, sets, the formats of texts, and the details of types.
     #[doc(hidden)]
     #[must_use]
     pub fn without_documentation(&self) -> Self {
-        let mut description = self.for_lock_file();
+        let mut description = self.for_lock_file().without_protection();
         description.type_details.clear();
         for method in &mut description.methods {
             method.timeout = None;

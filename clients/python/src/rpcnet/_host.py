@@ -34,6 +34,7 @@ class Handler:
         self.function = function
         self.service = method.name.rpartition(".")[0]
         self.is_public = self.service in _PUBLIC_SERVICES
+        self.has_logged_refusal = False  # Whether the log has a caller that `allow` does not list.
         self.place = place_of(function, method.streams_responses)
         self.submit = submitter_of(function)
         self.pool: Pool | None = None

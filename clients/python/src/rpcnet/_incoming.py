@@ -44,6 +44,10 @@ _BEFORE_START = {
 _MARGIN_SHARE = 1 / 32
 _MARGIN_MAX = 0.1
 _DESCRIPTION_BYTES_MAX = 1024
+_HOW_TO_ALLOW = (
+    "the caller is the director or server that this program has dialed, so add a name from its certificate to `allow` "
+    "in the trait, run `rpcnet sync`, and connect with `ca_file`"
+)
 # A plain generator that has yielded nothing for this time is taken to be waiting, which starts its stream.
 _START_DELAY = 1.0
 
@@ -302,7 +306,11 @@ class Incoming:
         if self._session.config.trusted_directors:
             self._context.user_id = self._authenticate(self._handler)
         if method.allow and not is_allowed(self._session.mux.peer_names, method.allow):
-            raise Failed(Status.PERMISSION_DENIED, f"`allow` of {method.name} has none of the caller's names")
+            refusal = f"`allow` of {method.name} has none of the caller's names: {_HOW_TO_ALLOW}"
+            if not self._handler.has_logged_refusal:
+                self._handler.has_logged_refusal = True
+                log.warning("call refused: %s; its verified names are %r", refusal, self._session.mux.peer_names)
+            raise Failed(Status.PERMISSION_DENIED, refusal)
         if is_streaming != (method.streams_responses or method.requests is not None):
             raise Failed(Status.MALFORMED, f"{method.name} is {'no' if is_streaming else 'a'} streaming method")
         return self._handler

@@ -15,7 +15,6 @@ from ._attempts import call_once
 from ._call import MetadataSource, Method, Options, Service
 from ._config import Config
 from ._connection import Connection
-from ._contract import check_options
 from ._dial import each_address
 from ._director_log import DirectorLog
 from ._errors import ErrorKind, RpcError
@@ -78,7 +77,6 @@ class _Director:
     def __init__(self, name: _Name, reconnector: Reconnector, log: DirectorLog) -> None:
         self.name = name
         self.reconnector = reconnector
-        self.has_registered = False
         self.lease: _Lease | None = None
         self.backoff = Backoff(REPEAT_MIN, REPEAT_MAX)
         self.reported = ""  # The last error in the log.
@@ -336,10 +334,6 @@ class Worker:
                 director.reported = ""
                 self._changed.set()
                 director.log.registered()
-                if not director.has_registered:
-                    director.has_registered = True
-                    methods = [handler.method for handler in self._host.handlers.values()]
-                    self._spawn(check_options(connection, methods, self._options))
                 if is_unlimited:
                     await connection.retired.wait()
                     return

@@ -78,6 +78,11 @@ export class Connection implements MuxEvents, SocketEvents {
     return this.#liveness?.health ?? "alive";
   }
 
+  /** Returns whether the server has one of the names in the `allow` of a method. */
+  isAllowed(names: string[]): boolean {
+    return names.some((name) => name.toLowerCase() === this.#socket.verifiedHost);
+  }
+
   /** Whether the connection gets no more calls. */
   get isOver(): boolean {
     return this.mux.error !== undefined || this.caller?.isDraining === true;

@@ -49,6 +49,7 @@ export const enum Refused {
   size = 0x13,
   malformed = 0x14,
   field = 0x16,
+  denied = 0x19,
 }
 export const enum Failed {
   internal = 0x20,

@@ -10,7 +10,7 @@ import { statusError } from "./statuses.js";
 
 /** What a handler knows about its call. */
 export interface Context {
-  /** Aborted when the call is cancelled, its deadline passes, or the connection is lost. */
+  /** Aborted when the call is cancelled, its deadline passes, or the connection is lost, unless it is `no_cancel`. */
   readonly signal: AbortSignal;
   readonly metadata: Metadata;
   /** Returns the milliseconds until the deadline, or `undefined` if there is none. */
@@ -42,6 +42,7 @@ export class Invocation implements Context {
   readonly isUnsupported: boolean;
   readonly creditField?: Uint8Array; // The first limit for the responses.
   hasReplied = false;
+  runsToEnd = false; // Set when the handler of a `no_cancel` method starts.
   readonly #send: (status: number, fields: Uint8Array, message: Uint8Array) => void;
   readonly #deadline?: number;
   readonly #timer?: ReturnType<typeof setTimeout>;
@@ -67,6 +68,7 @@ export class Invocation implements Context {
   }
 
   timeLeft(): number | undefined {
+    if (this.runsToEnd) return undefined;
     return this.#deadline && Math.max(0, this.#deadline - performance.now());
   }
 
@@ -94,6 +96,6 @@ export class Invocation implements Context {
   abort(status = Failed.cancelled): void {
     if (this.hasReplied) return;
     this.reply(status);
-    this.#controller.abort(statusError(status, ""));
+    if (!this.runsToEnd) this.#controller.abort(statusError(status, ""));
   }
 }

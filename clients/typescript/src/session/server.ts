@@ -38,9 +38,10 @@ const enum Interval {
   progress = 1000, // The shortest time between two reports that a handler reads, in milliseconds.
 }
 const AT_LIMIT = `the fixed limit of ${Max.calls} running handlers is reached`;
+const NOT_ALLOWED = "`allow` must list the host of the wss:// URL that the client connects to: add it to the trait";
 
 /** The parts of a connection that its serving half uses. */
-export type ServedConnection = Pick<Connection, "mux" | "settings" | "check" | "update">;
+export type ServedConnection = Pick<Connection, "mux" | "settings" | "check" | "update" | "isAllowed">;
 
 export class Server {
   isDone = false; // Whether the peer makes no more calls, and has all responses.
@@ -165,11 +166,16 @@ export class Server {
     if (message.length > maxMessageSize) return call.reply(Refused.size);
     if (call.hasReplied || this.#running[shape] >= Max.calls) return call.reply(Refused.overloaded, AT_LIMIT);
     const { method } = route;
-    const { name, args, requests, streamsResponses, error: errors } = method.definition;
+    const { name, args, requests, streamsResponses, error: errors, allow, noCancel = false } = method.definition;
+    if (allow && !this.#connection.isAllowed(allow)) {
+      queueMicrotask(() => onHandlerError(new RpcError("permissionDenied", "no", NOT_ALLOWED), name));
+      return call.reply(Refused.denied, NOT_ALLOWED);
+    }
     if (!(requests || streamsResponses) !== !stream) return call.reply(Refused.malformed, "wrong kind of call");
     let hasStarted = false;
     const respond = async (decoded: unknown) => {
       hasStarted = true;
+      call.runsToEnd = noCancel;
       const result = await route.handle(decoded, call, this.#requests(method, stream));
       if (stream && streamsResponses) await this.#sendItems(call, method, stream, result);
       else call.reply(Status.ok, this.#limited(call, encode(method.definition.response, result, "yes")));
@@ -182,7 +188,7 @@ export class Server {
         call.reply(Status.application, this.#limited(call, encode(errors, error.value, "yes")), errorClass);
       });
     } catch (error) {
-      if (hasStarted && !call.hasReplied) queueMicrotask(() => onHandlerError(error, name));
+      if (hasStarted && (noCancel || !call.hasReplied)) queueMicrotask(() => onHandlerError(error, name));
       call.reply(hasStarted ? Failed.internal : Refused.malformed, hasStarted ? "" : messageOf(error));
     }
     this.#running[shape]--;
@@ -234,6 +240,8 @@ export class Server {
         const flushing = writer.put(this.#limited(call, encode(definition.response, value, "yes")));
         if (flushing) await flushing;
       }
+      // Nobody reads the remaining items of a `no_cancel` handler.
+      while (call.runsToEnd && !(await iterator.next()).done) await this.#connection.settings.pacer.pause();
     } finally {
       await iterator.return?.();
     }

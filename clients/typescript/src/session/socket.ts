@@ -46,6 +46,7 @@ export interface SocketEvents {
 }
 
 export class Socket {
+  verifiedHost?: string; // The host of a `wss://` URL, for which TLS checks the certificate.
   readonly #platform: Platform;
   readonly #events: SocketEvents;
   #socket?: WebSocket; // Set once the URL and the headers are known.
@@ -67,6 +68,7 @@ export class Socket {
     const url = await resolveUrl(settings.url);
     if (this.#state === State.closed) return;
     settings.server = url.host;
+    if (url.protocol === "wss:") this.verifiedHost = url.hostname;
     this.#attach(await this.#platform.open(url.href, () => this.#events.onRecord(EMPTY)));
   }
 

@@ -103,6 +103,7 @@ fn parts<'a>(
     let error = types.of(&method.error)?;
     let requests = method.requests.as_ref().map(|ty| types.of(ty)).transpose()?;
 
+    let allowed: Vec<_> = method.allowed_callers.iter().map(|caller| literal(caller)).collect();
     let properties = [
         Some(format!("name: {},", literal(&format!("{}.{}", service.name, method.name)))),
         Some(format!("id: {:#018x}n,", method_id(service, method))),
@@ -114,6 +115,8 @@ fn parts<'a>(
         (method.idempotent || method.resume.is_some()).then(|| "idempotent: true,".into()),
         method.timeout.map(|timeout| format!("timeout: {},", timeout.as_micros().div_ceil(1000))),
         method.resume.as_ref().map(|argument| resume(method, argument, types)).transpose()?,
+        method.no_cancel.then(|| "noCancel: true,".into()),
+        (!allowed.is_empty()).then(|| format!("allow: [{}],", allowed.join(", "))),
         schema.map(|schema| format!("schema: {schema},")),
     ];
     let arguments = &args.ty;

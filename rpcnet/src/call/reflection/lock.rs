@@ -97,7 +97,7 @@ fn warn(text: &str) {
 /// A service in a lock file.
 #[derive(Serialize, Deserialize)]
 struct Entry {
-    /// 0 if a version of rpcnet that describes types in less detail may have written the entry.
+    /// The [`REVISION`] of the version of rpcnet that has written the entry, or 0 if it had none.
     #[serde(default)]
     revision: u32,
     /// Whether the file keeps doc comments, for generated clients. One such entry turns this on for all.
@@ -108,7 +108,11 @@ struct Entry {
 }
 
 /// The revision of this version's descriptions. Within a revision, an unchanged service has the same description.
-const REVISION: u32 = 1;
+const REVISION: u32 = 2;
+/// The first revision that describes types in full detail.
+const DETAILED_REVISION: u32 = 1;
+/// The first revision that records `allow` and `no_cancel`.
+const PROTECTED_REVISION: u32 = 2;
 
 /// A new version of a lock file.
 #[derive(Debug, PartialEq)]
@@ -144,9 +148,17 @@ fn changed(
             if !(accept || changes.breaking.is_empty() && changes.uncertain.is_empty()) {
                 return Err(explain(&current.name, &changes));
             }
-            let adds_only_details = changes.is_refinement || locked.service == current.without_recent_notes();
+            let mut warnings = changes.warnings;
+            let mut recordable = current.clone();
+            if locked.revision < PROTECTED_REVISION {
+                warnings.extend(unrecorded_protection(&current));
+                recordable = current.without_protection();
+            }
+            let adds_only_details = changes.is_refinement
+                || locked.service == recordable
+                || locked.service == recordable.without_recent_notes();
             *locked = Entry { revision: REVISION, documented, service: current };
-            (changes.warnings, adds_only_details)
+            (warnings, adds_only_details)
         }
         None => {
             entries.push(Entry { revision: REVISION, documented, service: current.clone() });
@@ -158,8 +170,24 @@ fn changed(
     Ok(Some(Change { text, warnings, adds_only_details }))
 }
 
+/// Returns a warning for each method with an option that an entry before [`PROTECTED_REVISION`] lacks.
+fn unrecorded_protection(service: &ServiceDescription) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for method in &service.methods {
+        let options = [("allow", !method.allowed_callers.is_empty()), ("no_cancel", method.no_cancel)];
+        warnings.extend(options.into_iter().filter(|(_, is_set)| *is_set).map(|(option, _)| {
+            format!(
+                "an earlier version of rpcnet has left out `{option}` of `{}.{}`, so generated handlers in Python and \
+                 TypeScript ignore it: run `rpcnet sync`, or `cargo test` and then `rpcnet gen`",
+                service.name, method.name
+            )
+        }));
+    }
+    warnings
+}
+
 fn revision(number: u32) -> Revision {
-    if number < REVISION { Revision::Earlier } else { Revision::Current }
+    if number < DETAILED_REVISION { Revision::Earlier } else { Revision::Current }
 }
 
 /// Returns the services of a lock file, each with its revision.
@@ -369,6 +397,28 @@ mod tests {
         let current_lock = changed("", &account(""), &[], false)?.expect("a new file").text;
         let omitted = changed(&current_lock, &account(r#", "omitted": true"#), &[], false);
         assert!(omitted.is_err_and(|error| error.contains("the sender may omit it")));
+        Ok(())
+    }
+
+    #[test]
+    fn allow_and_no_cancel_are_recorded_and_added_to_earlier_files() -> Result<(), Box<dyn std::error::Error>> {
+        let open = service("");
+        let mut protected = open.clone();
+        protected.methods[0].allowed_callers = vec!["billing.example".into()];
+        protected.methods[0].no_cancel = true;
+        assert_eq!(protected.for_peers(), open.for_peers());
+        for revision in 0..=REVISION {
+            let lock = format(&[Entry { revision, documented: false, service: open.clone() }])?;
+            assert_eq!(changed(&lock, &open, &[], false)?, None);
+            let change = changed(&lock, &protected, &[], false)?.expect("new options");
+            assert_eq!(read_lock(&change.text)?, [(protected.clone(), Revision::Current)]);
+            let is_earlier = revision < PROTECTED_REVISION;
+            assert_eq!(change.adds_only_details, is_earlier, "{revision}");
+            for option in ["`allow` of `Greeting.greet`", "`no_cancel` of `Greeting.greet`"] {
+                assert_eq!(change.warnings.iter().any(|warning| warning.contains(option)), is_earlier, "{change:?}");
+            }
+            assert!(!changed(&change.text, &open, &[], false)?.expect("removed options").adds_only_details);
+        }
         Ok(())
     }
 
