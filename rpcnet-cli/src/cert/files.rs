@@ -8,7 +8,7 @@ use std::{
 
 use serde::Serialize;
 
-use super::names::consists_of;
+use super::{gitignore, names::consists_of};
 
 /// The start of the names of the authority's files.
 pub(super) const AUTHORITY: &str = "ca";
@@ -100,7 +100,8 @@ impl NewFiles {
         }
     }
 
-    /// Writes the files, and returns their paths. After a failure, removes the files and folders that it has created.
+    /// Makes Git ignore the keys, writes the files, and returns their paths. After a failure, removes the files and
+    /// folders that it has created.
     pub(super) fn write(self, folder: &Path) -> Result<Vec<PathBuf>, String> {
         let new_folders: Vec<_> = folder.ancestors().take_while(|path| !exists(path)).collect();
         let mut created = Vec::new();
@@ -118,6 +119,16 @@ impl NewFiles {
     fn try_write(&self, folder: &Path, created: &mut Vec<PathBuf>) -> Result<(), String> {
         fs::create_dir_all(folder).map_err(|error| {
             format!("cannot create the folder `{}`: {error}; choose another with --dir", folder.display())
+        })?;
+        let rules = folder.join(".gitignore");
+        if !exists(&rules) {
+            created.push(rules.clone());
+        }
+        gitignore::ignore_keys(&rules).map_err(|error| {
+            format!(
+                "cannot make Git ignore the keys in `{}`: {error}; choose another folder with --dir",
+                rules.display()
+            )
         })?;
         self.0.iter().try_for_each(|file| {
             file.write(created).map_err(|error| format!("cannot write `{}`: {error}", file.path.display()))

@@ -2,6 +2,7 @@
 
 mod authority;
 mod files;
+mod gitignore;
 mod names;
 mod report;
 mod role;
@@ -82,7 +83,6 @@ impl Cert {
         let authority = if is_new {
             let (authority, pair) = Authority::create(wanted_expiry)?;
             files.add_pair(&paths, pair)?;
-            files.add_if_missing(&self.dir.join(".gitignore"), "*-key.pem\n".to_owned());
             authority
         } else {
             Authority::load(&paths)?

@@ -163,7 +163,9 @@ tracing-subscriber"#,
         r#"```sh
 rpcnet cert --server localhost --client ada
 docker build --tag {image} .
-docker run --rm --user "$(id -u)" --volume "$PWD/certs:/certs:ro" --env RPCNET_CONFIG=/certs/server.toml \
+docker run --rm --user "$(id -u)" --env RPCNET_CONFIG=/certs/server.toml \
+  --volume "$PWD/certs/server.toml:/certs/server.toml:ro" --volume "$PWD/certs/ca.pem:/certs/ca.pem:ro" \
+  --volume "$PWD/certs/server.pem:/certs/server.pem:ro" --volume "$PWD/certs/server-key.pem:/certs/server-key.pem:ro" \
   --publish 7443:7443/udp --publish 7443:7443/tcp {image}
 ```"#,
         "This starts a container behind nginx, whose requests arrive from the address of Docker's bridge:

@@ -185,6 +185,28 @@ fn nothing_is_overwritten() -> TestResult {
 }
 
 #[test]
+fn git_ignores_the_keys_whatever_the_folder_contains() -> TestResult {
+    for (before, after) in [
+        (None, "*-key.pem\n"),
+        (Some("*.csr"), "*.csr\n*-key.pem\n"),
+        (Some("*.csr\r\n"), "*.csr\r\n*-key.pem\r\n"),
+        (Some("*-key.pem\r\n*.csr"), "*-key.pem\r\n*.csr"),
+        (Some("# *-key.pem\n"), "# *-key.pem\n*-key.pem\n"),
+        (Some("*-key.pem\n!*.pem\n"), "*-key.pem\n!*.pem\n*-key.pem\n"),
+    ] {
+        let folder = Folder::with_authority(|_| {})?;
+        if let Some(text) = before {
+            fs::write(folder.path(".gitignore"), text)?;
+        }
+        for name in ["ada", "bob.v2"] {
+            folder.cert(&["--client", "ada", "--name", name])?;
+            assert_eq!(fs::read_to_string(folder.path(".gitignore"))?, after);
+        }
+    }
+    Ok(())
+}
+
+#[test]
 fn a_failed_write_leaves_nothing() -> TestResult {
     // The authority and the certificate are written, but the key's file name exceeds 255 bytes.
     Folder::new()?.refuses(&["--client", "ada", "--name", &"a".repeat(250)], "cannot write")

@@ -66,6 +66,7 @@ fn commands_for_docker_have_an_image_name_that_it_accepts() -> TestResult {
         assert!(dockerfile.contains("docker build --tag my-app ."), "{dockerfile}");
         let readme = fs::read_to_string(format!("{folder}/README.md"))?;
         assert!(readme.contains("docker build --tag my-app ."), "{readme}");
+        assert!(!readme.contains("certs:/"), "the folder with the CA's key is mounted: {readme}");
         assert!(readme.contains(" my-app\n```"), "{readme}");
     }
     Ok(())
