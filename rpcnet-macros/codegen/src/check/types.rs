@@ -99,7 +99,8 @@ fn self_type(tokens: TokenStream, alternative: &str, errors: &mut Errors) {
         "clients do not have the handler's associated types: write the type itself, or \
          `impl Stream<Item = Result<T, E>>` for a stream of responses"
     } else {
-        "`Self` is the type of the handler, which clients do not have: use another type"
+        "`Self` is the type of the handler, which clients do not have: write the name of a type, which in an \
+         `impl` block can be the struct's own"
     };
     errors.at(tokens, format!("{message}, {alternative}"));
 }

@@ -50,6 +50,11 @@ fn reports_all_errors_of_a_trait_without_duplicates() {
 }
 
 #[test]
+fn self_in_a_block_is_answered_with_the_name_of_the_struct() {
+    check("trait T { async fn copy(&self) -> Option<Self>; }", &["in an `impl` block can be the struct's own"]);
+}
+
+#[test]
 fn one_mistake_leads_to_one_error() {
     check("trait T { async fn f(&self, a: &dyn Error) -> Result<(), E>; }", &["trait objects"]);
     check("trait T { async fn f(&self) -> &dyn Error; }", &["trait objects"]);
