@@ -25,9 +25,10 @@ async fn reports_whether_a_server_is_alive_and_ready() -> TestResult {
     check(&[&addr, "--ready"], 0, r#"{"status":"ready","calls_in_flight":"#)?;
 
     server.add_readiness_check("database", || Err("not connected".into()));
-    let reasons = r#"{"status":"not_ready","reasons":[{"component":"database","reason":"not connected"}]}"#;
-    check(&[&addr, "--ready"], 1, reasons)?;
-    check(&[&addr, "--ready", "--format", "text"], 1, "not ready\n  database: not connected\n")?;
+    let reason = "a check has failed: see the log of the server";
+    let reasons = format!(r#"{{"status":"not_ready","reasons":[{{"component":"checks","reason":"{reason}"}}]}}"#);
+    check(&[&addr, "--ready"], 1, &reasons)?;
+    check(&[&addr, "--ready", "--format", "text"], 1, &format!("not ready\n  checks: {reason}\n"))?;
     check(&[&addr], 0, "alive")
 }
 
