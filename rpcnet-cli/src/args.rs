@@ -27,7 +27,7 @@ pub(crate) struct Args {
     #[command(subcommand)]
     pub(crate) command: Command,
 
-    /// Output format [default: text on a terminal, otherwise json]
+    /// Output format, also of errors [default: text on a terminal and for errors, otherwise json]
     #[arg(long, global = true, value_enum)]
     format: Option<Format>,
 }
@@ -57,5 +57,10 @@ impl Args {
     pub(crate) fn format(&self) -> Format {
         let default = || if io::stdout().is_terminal() { Format::Text } else { Format::Json };
         self.format.unwrap_or_else(default)
+    }
+
+    /// People read stderr even if stdout is a pipe, so errors are JSON only on request.
+    pub(crate) fn error_format(&self) -> Format {
+        self.format.unwrap_or(Format::Text)
     }
 }

@@ -13,8 +13,10 @@ use crate::{
     connection::ConnectionArgs,
     converted,
     describe::describe_method,
-    duration, json_text,
-    output::{self, Format},
+    duration,
+    failure::Failure,
+    json_text,
+    output::{self, Format, ReaderGone},
     requests,
 };
 
@@ -23,6 +25,8 @@ use crate::{
 /// If the method takes a stream of requests, they are read from stdin as JSON, for example one on each line. Each item
 /// of a returned stream is printed as soon as it arrives. The server needs the reflection service, which
 /// `ServerBuilder::reflection` adds.
+///
+/// If the call fails, exits with 3 if its handler has not run, with 4 if it may have run, and with 5 if it has run.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Call {
     #[command(flatten)]
@@ -51,10 +55,11 @@ impl Call {
         let mut arguments: Value =
             serde_json::from_str(&text).map_err(|error| format!("the arguments are not valid JSON: {error}"))?;
         let connection = self.connection.connect().await?;
-        let (service, method) = describe_method(&connection, &self.method).await?;
+        let (service, method) = describe_method(&connection, &self.method).await.map_err(Failure::before_call)?;
         arguments::prepare(&mut arguments, &method.arguments, &service)?;
 
-        let mut client = JsonClient::new(connection.client.clone()).with_metadata(connection.metadata.clone());
+        let mut client =
+            JsonClient::new(connection.client.clone()).with_raw_errors().with_metadata(connection.metadata.clone());
         client = match &method.resume {
             Some(argument) => client.with_resume(argument, method.cursor.as_deref()),
             None => client.with_idempotent(method.idempotent),
@@ -81,17 +86,30 @@ impl Call {
         match called {
             Ok(Response::Value(value)) => print(&value),
             Ok(Response::Stream(mut items)) => {
-                while let Some(item) = items.next().await {
-                    print(&item?)?;
-                }
-                Ok(())
+                let printing = async {
+                    while let Some(item) = items.next().await {
+                        print(&item.map_err(|error| Failure::of_json_call(&error))?)?;
+                    }
+                    Ok::<(), Box<dyn Error>>(())
+                };
+                while_read(printing).await
             }
             Err(error) if method.requests.is_none() && connection.metadata.is_empty() && refuses_json(&error) => {
-                converted::call(&connection.client, name, &service, &method, arguments, connection.timeout(), print)
-                    .await
+                let timeout = connection.timeout();
+                let printing = converted::call(&connection.client, name, &service, &method, arguments, timeout, print);
+                if method.streams_responses { while_read(printing).await } else { printing.await }
             }
-            Err(error) => Err(error.into()),
+            Err(error) => Err(Failure::of_json_call(&error).into()),
         }
+    }
+}
+
+/// Prints a stream until it ends, or its reader has gone.
+async fn while_read(printing: impl Future<Output = Result<(), Box<dyn Error>>>) -> Result<(), Box<dyn Error>> {
+    tokio::select! {
+        biased;
+        printed = printing => printed,
+        gone = output::reader_gone() => Err(gone.into()),
     }
 }
 
@@ -107,5 +125,8 @@ fn refuses_json(error: &CallError<String>) -> bool {
 
 fn print(format: Format, text: &str) -> Result<(), Box<dyn Error>> {
     let text = json_text::format(text, format == Format::Text);
-    Ok(output::print_line(&if format == Format::Text { output::printable(&text) } else { text })?)
+    match output::print_item(&if format == Format::Text { output::printable(&text) } else { text }) {
+        Err(error) if !error.is::<ReaderGone>() => Err(Failure::after_response(ErrorKind::Io, &*error).into()),
+        printed => printed,
+    }
 }

@@ -81,7 +81,9 @@ impl Cluster {
         | Command::Events(connection)
         | Command::Wait(Wait { connection, .. })) = &self.command;
         let (cluster, mut events) = join(connection).await?;
+        let is_endless = matches!(self.command, Command::Watch(_) | Command::Events(_));
         let shown = tokio::select! {
+            gone = output::reader_gone(), if is_endless => Err(gone.into()),
             shown = self.show(format, &cluster, &mut events) => shown,
             interrupted = tokio::signal::ctrl_c() => interrupted.map_err(Into::into),
         };
@@ -98,7 +100,7 @@ impl Cluster {
     ) -> Result<(), Box<dyn Error>> {
         if let Command::Events(_) = self.command {
             while let Some(event) = events.recv().await {
-                output::print(format, &Change::from(&event))?;
+                output::print_item(&output::formatted(format, &Change::from(&event))?)?;
             }
             return Ok(());
         }
@@ -108,7 +110,7 @@ impl Cluster {
         loop {
             // Waits until no more changes arrive, because there are often several at once, for example after joining.
             while timeout(SETTLE_TIME, events.recv()).await.is_ok_and(|event| event.is_some()) {}
-            output::print(format, &Members::of(cluster))?;
+            output::print_item(&output::formatted(format, &Members::of(cluster))?)?;
             if let Command::Members(_) = self.command {
                 return Ok(());
             }

@@ -6,12 +6,12 @@
 use std::{error::Error, ffi::OsString, fmt::Debug, path::Path, time::Duration};
 
 use rpcnet::{
-    __config::Value, CallError, Client, ClientConfig, ClientConfigBuilder, ConfigError, ErrorKind, Metadata, Pem,
-    RpcError,
+    __config::Value, CallError, Client, ClientConfig, ClientConfigBuilder, ConfigError, ErrorKind, Executed, Metadata,
+    Pem, RpcError,
 };
 use tokio::time::Instant;
 
-use crate::{duration, metadata::MetadataArgs};
+use crate::{duration, failure::Failure, metadata::MetadataArgs};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ConnectionArgs {
@@ -136,13 +136,14 @@ impl ConnectionOptions {
     fn explain(&self, target: &str, error: RpcError) -> Box<dyn Error> {
         let is_untrusted = error.kind() == ErrorKind::Configuration && error.to_string().contains("with_ca_cert");
         if !self.verifies_server() && is_untrusted {
-            return format!("{target} is not on this machine: pass the certificates to trust with `--ca FILE`").into();
+            let message = format!("{target} is not on this machine: pass the certificates to trust with `--ca FILE`");
+            return Failure::new(error.kind(), Executed::No, message).into();
         }
         let mut message = error.to_string();
         for (function, option) in OPTION_OF_FUNCTION {
             message = message.replace(function, option);
         }
-        message.into()
+        Failure::new(error.kind(), Executed::No, message).into()
     }
 
     fn verifies_server(&self) -> bool {
@@ -197,13 +198,15 @@ fn invalid(option: &str) -> impl FnOnce(String) -> ConfigError {
 
 /// Returns the error of a call, or `advice` if the server does not have the called method.
 pub(crate) fn explain<E: Debug + 'static>(error: CallError<E>, advice: &str) -> Box<dyn Error> {
-    match error {
-        CallError::Rpc(error) if error.kind() == ErrorKind::UnknownMethod => advice.into(),
-        CallError::Rpc(error) if error.kind() == ErrorKind::Unauthenticated => {
-            format!("{error}; the token is missing or was refused: check `RPCNET_TOKEN` or `--token-file`").into()
+    let (kind, executed) = (error.kind(), error.executed());
+    let message = match error {
+        _ if kind == ErrorKind::UnknownMethod => advice.to_owned(),
+        CallError::Rpc(error) if kind == ErrorKind::Unauthenticated => {
+            format!("{error}; the token is missing or was refused: check `RPCNET_TOKEN` or `--token-file`")
         }
-        error => error.into(),
-    }
+        error => error.to_string(),
+    };
+    Failure::new(kind, executed, message).into()
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use rpcnet::{
 };
 use rpcnet_schema::{ServiceDescription, Value, walk};
 
-use crate::tensors::TensorForm;
+use crate::{failure::Failure, tensors::TensorForm};
 
 /// Calls a method that takes no stream of requests, and passes each response to `print` as JSON.
 pub(crate) async fn call(
@@ -27,10 +27,13 @@ pub(crate) async fn call(
     timeout: Duration,
     mut print: impl FnMut(&str) -> Result<(), Box<dyn Error>>,
 ) -> Result<(), Box<dyn Error>> {
-    let mut print_response = |message: &[u8]| {
+    let convert = |message: &[u8]| -> Result<String, Box<dyn Error>> {
         let mut response: Value = __internal::encoding::decode_message(message)?;
         walk::value(service, "response", &method.response, &mut response, &mut TensorForm::Json)?;
-        print(&serde_json::to_string(&response)?)
+        Ok(serde_json::to_string(&response)?)
+    };
+    let mut print_response = |message: &[u8]| -> Result<(), Box<dyn Error>> {
+        print(&convert(message).map_err(|error| Failure::after_response(ErrorKind::Serialization, &*error))?)
     };
     walk::arguments(service, &method.arguments, &mut arguments, &mut TensorForm::Message)?;
     let message = __internal::encoding::encode_message(&arguments)?;
@@ -46,7 +49,7 @@ pub(crate) async fn call(
     }
     let response = client.unary(&UnaryCall::raw(name, timeout, method.idempotent), &mut Raw(message.into())).await;
     let response = response.and_then(|response| response.into_result());
-    print_response(&response.map_err(|error| explain(error.in_call(name.to_owned())))?)
+    print_response(&response.map_err(|error| explain(&error.in_call(name.to_owned())))?)
 }
 
 /// Returns the function that continues the stream of `method`, if it is resumable.
@@ -65,17 +68,14 @@ fn advance_request(method: &MethodDescription, arguments: Value) -> Option<Advan
 
 fn explain_stream(error: CallError<Infallible>) -> Box<dyn Error> {
     match error {
-        CallError::Rpc(error) => explain(error),
+        CallError::Rpc(error) => explain(&error),
         error => error.into(),
     }
 }
 
 /// Converts an error to a readable message. An error returned by the handler is shown as JSON.
-fn explain(error: RpcError) -> Box<dyn Error> {
-    match json(error.body()) {
-        Ok(body) if error.kind() == ErrorKind::Application => format!("the handler returned an error: {body}").into(),
-        _ => error.into(),
-    }
+fn explain(error: &RpcError) -> Box<dyn Error> {
+    Failure::of_call(error, json(error.body()).ok().as_deref()).into()
 }
 
 fn json(message: &[u8]) -> Result<String, Box<dyn Error>> {

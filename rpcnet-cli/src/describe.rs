@@ -3,12 +3,15 @@
 use std::{error::Error, fmt};
 
 use rpcnet::{
-    CallError,
+    CallError, ErrorKind, Executed,
     reflection::{MethodDescription, ReflectionClient, ReflectionError, ServiceDescription},
 };
 use serde::Serialize;
 
-use crate::connection::{self, Connection, ConnectionArgs};
+use crate::{
+    connection::{self, Connection, ConnectionArgs},
+    failure::Failure,
+};
 
 /// List the services of a server
 ///
@@ -87,9 +90,13 @@ pub(crate) async fn describe(connection: &Connection, name: &str) -> Result<Serv
         && let Some(description) = describe_service(connection, service).await?
     {
         let description = description.method(method);
-        return description.ok_or_else(|| format!("the service `{service}` has no method `{method}`").into());
+        return description.ok_or_else(|| unknown(format!("the service `{service}` has no method `{method}`")));
     }
-    Err(format!("the server has no service `{name}`").into())
+    Err(unknown(format!("the server has no service `{name}`")))
+}
+
+fn unknown(message: String) -> Box<dyn Error> {
+    Failure::new(ErrorKind::UnknownMethod, Executed::No, message).into()
 }
 
 /// Requests the description of a method, and that of its service, which contains the types.

@@ -3,8 +3,7 @@
 use std::{
     collections::BTreeSet,
     error::Error,
-    fs,
-    io::{self, Write},
+    fs, io,
     path::{Path, PathBuf},
     process::ExitCode,
 };
@@ -16,7 +15,7 @@ use rpcnet::__internal::{
 use rpcnet_protobuf::{Imported, Proto, ProtoError, TypePaths, import, import_traits};
 use similar::TextDiff;
 
-use crate::output::printable;
+use crate::output::{print_line, print_note, printable};
 
 /// Write traits and types for .proto files, with the names that tonic and prost give them
 ///
@@ -64,9 +63,8 @@ impl Import {
         };
         let imported = self.import(&existing)?;
         for note in &imported.notes {
-            writeln!(io::stderr(), "note: {}", printable(note))?;
+            print_note(note)?;
         }
-        let mut stdout = io::stdout();
         let (licence, written) = existing.split_at(existing.find(MARKER).unwrap_or_default());
         let text = format!("{licence}{MARKER}{}\n{}", checksum(&imported.source), imported.source);
         // Traits embed no files, so only their text shows whether they are current.
@@ -76,12 +74,12 @@ impl Import {
         let is_earlier = imported.source.lines().next().is_some_and(|head| !essence(written).contains(&essence(head)));
         let is_equivalent = is_earlier && !is_edited && has_same_files && outline(&existing) == outline(&text);
         if essence(&existing) == essence(&text) || (self.check && is_equivalent) {
-            writeln!(stdout, "{path} is up to date")?;
+            print_line(&format!("{path} is up to date"))?;
         } else if is_edited && has_same_files && !self.force {
-            writeln!(stdout, "{path} has changes of its own, and embeds the current files")?;
+            print_line(&format!("{path} has changes of its own, and embeds the current files"))?;
         } else if self.check {
             let changes = printable(&changes(&existing, &text, &imported));
-            writeln!(stdout, "{changes}{path} is outdated: run the command without --check")?;
+            print_line(&format!("{changes}{path} is outdated: run the command without --check"))?;
             return Ok(ExitCode::FAILURE);
         } else if is_edited && !self.force {
             let remedy = "commit it, run the command with --force, and merge your changes again";
@@ -91,7 +89,7 @@ impl Import {
             created
                 .and_then(|()| fs::write(&self.output, text))
                 .map_err(|error| format!("cannot write `{path}`: {error}"))?;
-            writeln!(stdout, "wrote {path}")?;
+            print_line(&format!("wrote {path}"))?;
         }
         Ok(ExitCode::SUCCESS)
     }

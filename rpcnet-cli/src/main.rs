@@ -10,6 +10,7 @@ mod connection;
 mod converted;
 mod describe;
 mod duration;
+mod failure;
 mod generate;
 mod import;
 mod json_text;
@@ -24,23 +25,26 @@ mod status;
 mod sync;
 mod tensors;
 
-use std::{
-    error::Error,
-    io::{self, Write},
-    process::ExitCode,
-};
+use std::{error::Error, process::ExitCode};
 
 use clap::{CommandFactory, Parser};
 
-use crate::args::{Args, Command};
+use crate::{
+    args::{Args, Command},
+    output::ReaderGone,
+};
 
 fn main() -> ExitCode {
-    match run(Args::parse()) {
+    let args = Args::parse();
+    let error_format = args.error_format();
+    let is_call = matches!(args.command, Command::Call(_));
+    match run(args) {
         Ok(code) => code,
+        Err(error) if error.is::<ReaderGone>() => ExitCode::SUCCESS,
         Err(error) => {
             // Fails if stderr is closed. The exit code still reports the error.
-            let _ = writeln!(io::stderr(), "Error: {}", output::printable(&error.to_string()));
-            ExitCode::FAILURE
+            let _ = failure::print(error_format, &*error);
+            if is_call { failure::exit_code_of_call(&*error) } else { ExitCode::FAILURE }
         }
     }
 }
@@ -76,7 +80,7 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn Error>> {
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Args::command(), "rpcnet", &mut script);
-            io::stdout().write_all(&script)?;
+            output::print_line(String::from_utf8(script)?.trim_end())?;
         }
         Command::Gen(generate) => return runtime.block_on(generate.run()),
         Command::Import(import) => return import.run(),

@@ -12,19 +12,14 @@ mod python;
 mod typescript;
 mod unify;
 
-use std::{
-    error::Error,
-    io::{self, Write},
-    path::PathBuf,
-    process::ExitCode,
-};
+use std::{error::Error, path::PathBuf, process::ExitCode};
 
 use rpcnet::reflection::{MethodDescription, ServiceDescription};
 
 pub(crate) use self::kind::Kind;
 use crate::{
     connection::ConnectionOptions,
-    output::{print_warnings, printable},
+    output::{print_line, print_warnings, printable},
     schema::source::Source,
 };
 
@@ -89,17 +84,16 @@ impl Job {
         let services = select(self.input.read_documented(&self.options).await?, &self.services)?;
         print_warnings(services.iter().flat_map(ServiceDescription::warnings))?;
         let (file, warning) = kind.generate(services, &self.output)?;
-        let mut stdout = io::stdout();
         let path = printable(&self.output.to_string_lossy());
         if file.is_current() {
-            writeln!(stdout, "{path} is up to date")?;
+            print_line(&format!("{path} is up to date"))?;
         } else if self.check {
-            writeln!(stdout, "{}{path} is outdated: run the command without --check", printable(&file.diff()))?;
+            print_line(&format!("{}{path} is outdated: run the command without --check", printable(&file.diff())))?;
             return Ok(ExitCode::FAILURE);
         } else {
             file.write()?;
             print_warnings(warning)?;
-            writeln!(stdout, "wrote {path}")?;
+            print_line(&format!("wrote {path}"))?;
         }
         Ok(ExitCode::SUCCESS)
     }

@@ -103,8 +103,8 @@ async fn arguments_and_results_are_json() -> TestResult {
     let (code, text) = run(&["call", &addr, "Echo.echo", &format!(r#"{{"value":{EVERYTHING}}}"#)])?;
     assert_eq!((code, text.trim()), (Some(0), EVERYTHING));
     let error = r#"{"error":{"Circle":1}}"#;
-    check(&["call", &addr, "Echo.fail", error], 1, r#"the handler returned an error: {"Circle":1.0}"#)?;
-    check(&["call", &addr, "Echo.count", r#"{"to":2}"#], 1, "1\n2\nError: the handler returned an error: \"too far\"")
+    check(&["call", &addr, "Echo.fail", error], 5, r#"the handler returned an error: {"Circle":1.0}"#)?;
+    check(&["call", &addr, "Echo.count", r#"{"to":2}"#], 5, "1\n2\nError: the handler returned an error: \"too far\"")
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -127,7 +127,7 @@ async fn refused_login_names_the_variable_for_the_token() -> TestResult {
     let server = Server::builder(ServerConfig::development().build()?);
     let server = server.authenticate(|_| async { Err(RpcError::unauthenticated("unknown token")) });
     let server = server.reflection().service(EchoServer::new(MyEcho)).start().await?;
-    check(&["call", &server.local_addr().to_string(), "Echo.metadata", "--token", "wrong"], 1, "check `RPCNET_TOKEN`")
+    check(&["call", &server.local_addr().to_string(), "Echo.metadata", "--token", "wrong"], 3, "check `RPCNET_TOKEN`")
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -141,8 +141,7 @@ async fn explains_wrong_arguments() -> TestResult {
     check("Echo.fail", "{}", "error")?;
     check("Echo.fail", "[]", "the arguments must be a JSON object with `error`")?;
     check("Echo.fail", "{", "the arguments are not valid JSON: ")?;
-    check("Echo", "{}", "add the name of a method")?;
-    check("Echo.unknown", "{}", "has no method `unknown`")
+    check("Echo", "{}", "add the name of a method")
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -152,10 +151,11 @@ async fn requests_are_read_from_stdin() -> TestResult {
     let sum = ["call", &addr, "Echo.sum", r#"{"start":3}"#];
     assert_eq!(run_with_stdin(&sum, "\"Point\"\n{\n  \"Circle\": 1\n}{\"Circle\":2}")?, (Some(0), "5\n".to_owned()));
     let (code, text) = run_with_stdin(&sum, "\"Point\"\n{\"Area\":{\"corner\":{}}}")?;
-    assert_eq!(code, Some(1), "{text}");
+    // The handler may have started before the invalid request is read.
+    assert!(matches!(code, Some(3..=5)), "{text}");
     assert!(text.contains("request 2: `request.Area` has no field `corner`: expected `corners`"), "{text}");
     let (code, text) = run_with_stdin(&sum, "x")?;
-    assert!(code == Some(1) && text.contains("request 1: expected value"), "{text}");
+    assert!(matches!(code, Some(3..=5)) && text.contains("request 1: expected value"), "{text}");
 
     // Large numbers keep all digits.
     let half = u128::MAX / 2;

@@ -11,4 +11,5 @@ mod import;
 mod new;
 mod probe;
 mod schema;
+mod scripts;
 mod sync;
