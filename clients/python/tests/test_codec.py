@@ -191,3 +191,19 @@ for kind, value in [
 assert "numpy" not in sys.modules
 """
     subprocess.run([sys.executable, "-c", program], env=os.environ | {"MSGPACK_PUREPYTHON": "1"}, check=True)
+
+
+def test_times_as_keys_that_are_equal_in_python_are_named():
+    times = codec.map_of(codec.native(codec.DATETIME, codec.STR, is_received=True), codec.U32)
+    with pytest.raises(ValueError, match="keys that are equal in Python"):
+        times({"2026-03-04T00:00:00.000000001Z": 1, "2026-03-04T00:00:00.000000002Z": 2}, False)
+
+
+def test_strided_view_is_sent_as_bytes_or_fails_the_call():
+    method = Method("Files.put", 1, codec.Fields(), codec.BINARY, codec.STR)
+    view = memoryview(b"abcd")
+    for strided in (view[::2], view[::-1], view.cast("H")[::-1]):
+        for form in (codec.BINARY, codec.BUFFER):
+            assert method.decode(form, method.encode(form, strided)) == strided.tobytes()
+        with pytest.raises(RpcError, match="cannot encode"):
+            method.encode(codec.OPAQUE, [strided])

@@ -37,8 +37,8 @@ TRANSFER = struct.Struct("<BIIhI")
 class Director:
     """The other end of a connection without a socket."""
 
-    def __init__(self, host, features):
-        self.mux = Connection(rpcnet.Config(), host, lambda _: None).mux
+    def __init__(self, host, features, config=None):
+        self.mux = Connection(config or rpcnet.Config(), host, lambda _: None).mux
         self.sent = dict.fromkeys([CONTROL, LANE, STREAM], 0)
         self.received = {id: bytearray() for id in self.sent}
         self.mux.send = lambda records: self._receive(b"".join(records))
@@ -261,7 +261,8 @@ async def test_no_cancel_handler_completes_and_passes_no_deadline_on():
         assert (await director.response(), deadlines) == ((0, Status.OK), [float("inf")])
 
 
-async def test_call_that_expires_while_it_waits_for_a_slot_names_the_holders():
+async def test_call_that_expires_while_it_waits_for_a_slot_logs_the_holders(caplog):
+    caplog.set_level("INFO", "rpcnet")
     work = Work()
     async with directors([(UNARY, work.to_thread)], slots=1) as (director, _):
         director.call(0)
@@ -270,7 +271,8 @@ async def test_call_that_expires_while_it_waits_for_a_slot_names_the_holders():
         response = await director.read(LANE, wire.RESPONSE)
         work.may_end.set()
     assert wire.RESPONSE_HEAD.unpack_from(response) == (1, Status.EXPIRED)
-    assert response.endswith(f"waiting for a slot; the slots are held by {UNARY.name} (1)".encode())
+    assert response.endswith(b"waiting for a slot")
+    assert f"waiting for a slot; the slots are held by {UNARY.name} (1)" in caplog.text
 
 
 async def test_no_cancel_generator_outlasts_its_connection():

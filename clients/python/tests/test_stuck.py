@@ -106,12 +106,13 @@ async def test_probe_reads_the_checks_and_the_stuck_slots(targets: dict[str, str
 
     state: dict[str, bool] = {}
     services = [rpcnet.Service([(UNARY, int)])]
-    worker = rpcnet.Worker("probed", targets["unix"], services, slots=1, probe_address=("127.0.0.1", 0))
+    config = rpcnet.Config(send_error_texts=True)
+    worker = rpcnet.Worker("probed", targets["unix"], services, config, slots=1, probe_address=("127.0.0.1", 0))
     worker.add_readiness_check("model", lambda: state["loaded"])
     async with worker:
         assert "directors" in worker.readiness()
         await worker.ready()
-        assert await get("/readyz") == "503 model: its check has raised KeyError\n"
+        assert await get("/readyz") == "503 model: its check has raised KeyError: 'loaded'\n"
         state["loaded"] = False
         assert await get("/readyz") == "503 model: the check has failed\n"
         state["loaded"] = True

@@ -4,6 +4,7 @@ import asyncio
 import subprocess
 import sys
 from contextlib import asynccontextmanager, suppress
+from functools import cache
 
 import pytest
 from conftest import until
@@ -19,6 +20,7 @@ from rpcnet import _frames as wire
 from rpcnet._call import Options
 from rpcnet._errors import Status
 from rpcnet._host import Host
+from rpcnet._propagation import Telemetry
 from rpcnet.opentelemetry import trace_calls
 
 TEXT = rpcnet.Method("Model.text", 4, codec.Fields(codec.Field("a", "a", codec.STR)), codec.OPAQUE, codec.STR)
@@ -44,7 +46,7 @@ def send(director, id, metadata, message=TEXT_REQUEST):
     director.write(LANE, wire.frame(wire.REQUEST, head + message))
 
 
-@pytest.fixture(scope="session")
+@cache
 def exporter():
     exporter = InMemorySpanExporter()
     provider = TracerProvider()
@@ -54,9 +56,9 @@ def exporter():
 
 
 @pytest.fixture
-def spans(exporter):
-    exporter.clear()
-    return exporter.get_finished_spans
+def spans():
+    exporter().clear()
+    return exporter().get_finished_spans
 
 
 def work(*_):
@@ -207,8 +209,8 @@ def test_baggage_gets_the_room_that_other_entries_leave():
     assert inherited_by_call(inherited, {str(number): "" for number in range(63)}) == parent(1)
 
 
-def test_large_inherited_entry_does_not_displace_the_trace_context():
-    assert inherited_by_call({"large": "x" * 8000, **parent(1)}, {"token": "t" * 150}) == parent(1)
+def test_large_telemetry_does_not_displace_the_trace_context():
+    assert inherited_by_call({"large": Telemetry(b"x" * 8000), **parent(1)}, {"token": "t" * 150}) == parent(1)
 
 
 def test_context_for_tests_has_bytes_and_text_for_extract():

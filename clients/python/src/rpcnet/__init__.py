@@ -7,7 +7,7 @@ from ._classes import is_set
 from ._client import Client, Stub
 from ._config import Config
 from ._errors import ApplicationError, ErrorClass, ErrorKind, Executed, InvalidArgument, ReadTimeout, RpcError
-from ._handler_chain import IncomingCall, WorkerInterceptor
+from ._handler_chain import IncomingCall, WorkerInterceptor, propagate_metadata
 from ._intercepted import Proceed, log_calls
 from ._interceptors import Interceptor, OutgoingCall
 from ._json import arguments_from_json, arguments_to_json, from_json, to_json
@@ -19,6 +19,7 @@ from ._worker import Worker
 __all__ = ["BlockingClient", "BlockingStream", "BlockingStub", "Client", "Config", "ResponseStream", "Stub"]
 __all__ += ["ReadTimeout", "RequestStream", "batched"]
 __all__ += ["IncomingCall", "Interceptor", "OutgoingCall", "Proceed", "WorkerInterceptor", "log_calls"]
+__all__ += ["propagate_metadata"]
 __all__ += ["ApplicationError", "ErrorClass", "ErrorKind", "Executed", "InvalidArgument", "RpcError"]
 __all__ += ["arguments_from_json", "arguments_to_json", "from_json", "to_json"]
 __all__ += ["Context", "Method", "Pairs", "Schema", "Service", "Some", "UnknownVariant", "Worker", "is_set"]

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 import msgpack  # type: ignore[import-not-found, import-untyped, unused-ignore]
 
 from ._errors import (
+    REFUSED,
     ApplicationError,
     ErrorClass,
     ErrorKind,
@@ -42,6 +43,7 @@ from ._frames import (
 )
 from ._messages import Refusal, pack
 from ._owner import Owner
+from ._propagation import PRIORITY_ENTRY, W3C_ENTRIES, warn_of_dropped, write_with_inherited
 from ._reading import decode
 from ._retry import Attempts
 from ._sharing import SHARED_BYTES_MIN, Message, share
@@ -54,7 +56,7 @@ T = TypeVar("T")
 CURRENT: ContextVar["Context | None"] = ContextVar("rpcnet.context", default=None)
 MetadataSource = Metadata | Callable[[], Metadata]
 _TIMEOUT_MAX = 30 * 86_400
-_FAILURES = (ValueError, TypeError, OverflowError, RecursionError)
+_FAILURES = (ValueError, TypeError, OverflowError, RecursionError, BufferError)
 _TRACEPARENT = re.compile(rb"(?!ff)[0-9a-f]{2}-(?!0{32})([0-9a-f]{32})-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}(-.*)?")
 _CLASSES = {bytes([error_class]): error_class for error_class in ErrorClass}
 
@@ -110,12 +112,21 @@ class Method(Generic[T]):
         try:
             return decode(codec, message, self.fields if codec == self.arguments else codec)
         except _FAILURES as error:
-            has_other_shape = type(error) is Mismatch
-            if codec == self.arguments and not has_other_shape and (invalid := _invalid_argument(error)):
-                raise RpcError(ErrorKind.SERIALIZATION, Executed.NO, str(invalid), invalid) from None
+            raise self._decoding_error(codec, error) from None
+
+    def _decoding_error(self, codec: Codec, error: Exception) -> RpcError:
+        has_other_shape = type(error) is Mismatch
+        start = f"cannot decode for {self.name}"
+        if codec == self.arguments and not has_other_shape and (invalid := _invalid_argument(error)):
+            failure = RpcError(ErrorKind.SERIALIZATION, Executed.NO, str(invalid), invalid)
+        else:
             advice = "; check that both sides have compatible versions" if has_other_shape else ""
-            text = f"cannot decode for {self.name}: {_cause(error)}{advice}"
-            raise RpcError(ErrorKind.SERIALIZATION, Executed.YES, text) from None
+            failure = RpcError(ErrorKind.SERIALIZATION, Executed.YES, f"{start}: {_cause(error)}{advice}")
+        if codec in (self.arguments, self.requests):
+            failure._without_values = f"{start}: {_cause_without_values(error)}"
+            # Any other exception is a fault in the code of a class, and not its verdict on the value.
+            failure._is_internal = not isinstance(error, ValueError | RecursionError)
+        return failure
 
 
 def _cause(error: Exception) -> str:
@@ -124,6 +135,15 @@ def _cause(error: Exception) -> str:
     if isinstance(error, msgpack.StackError):
         return "values are nested too deeply for the package msgpack: nest them less"
     return str(error) or "the message is not MessagePack"
+
+
+def _cause_without_values(error: Exception) -> str:
+    """Returns the position and the kind of a mistake. The text of the application's validation can quote the value."""
+    if isinstance(error, Mismatch | msgpack.StackError) or not isinstance(error, ValueError):
+        return _cause(error)
+    if isinstance(error, Refusal) and error.reason:
+        return str(error).removesuffix(error.reason) + REFUSED
+    return f"{REFUSED} with {type(error).__name__}"
 
 
 def _invalid_argument(error: Exception) -> InvalidArgument | None:
@@ -148,10 +168,10 @@ class Origin:
 
 @dataclass
 class Context:
-    """The call that a handler serves. Until it ends, the handler's calls inherit its deadline and `propagated`."""
+    """The call that a handler serves. Until it ends, its calls inherit the deadline, priority and `propagated`."""
 
     metadata: dict[str, bytes]
-    propagated: dict[str, bytes]
+    propagated: dict[str, bytes]  # The caller's marked W3C entries, and the entries that interceptors add.
     deadline: float | None  # The value of `time.monotonic` at which the handler is cancelled.
     response_metadata: dict[str, bytes | str] = field(default_factory=dict)
     has_ended: bool = False  # A plain handler cannot be cancelled, but can read this to stop early.
@@ -159,10 +179,18 @@ class Context:
 
     def __post_init__(self) -> None:
         self._runs_to_end = False
+        self._unlisted: Sequence[str] = ()  # The names whose marks by the caller do not count.
         self._depth = 0  # The number of handlers that wait for the call.
         self._origin: Origin | None = None  # The `Session.identity` of its connection.
         self._batch_entry: Entry | None = None  # Set if the handler has stopped waiting for a running batch.
         self._keep_slot: Callable[[], Callable[[], None]] | None = None
+
+    def _receive(self, fields: dict[int, bytes]) -> None:
+        """Takes the metadata of a request. The caller cannot choose which other entries are passed on."""
+        self.metadata, marked = read_metadata(fields)
+        if marked:
+            self.propagated = {name: value for name, value in marked.items() if name in W3C_ENTRIES}
+            self._unlisted = [name for name in marked if name not in W3C_ENTRIES]
 
     @staticmethod
     def current() -> "Context":
@@ -234,22 +262,15 @@ class Options:
             raise ValueError("invalid timeout: use a number of seconds, up to 30 days")
         self._fixed_fields = write_fields({} if callable(self.metadata) else current(self.metadata), self.propagated)
 
-    def fields(self, inherited: Metadata, added: Metadata | None = None) -> bytes:
-        """Returns the fields of a request head, with the current metadata."""
-        if not inherited and not added and not callable(self.metadata):
+    def fields(self, inherited: Metadata, added: Metadata | None = None, dropped: Sequence[str] = ()) -> bytes:
+        """Returns the fields of a request head, with the current metadata. Warns of `dropped` names that it lacks."""
+        if not (inherited or added or dropped) and not callable(self.metadata):
             return self._fixed_fields
         metadata = {**current(self.metadata), **(added or {})}
-        with suppress(ValueError):
-            return write_fields(metadata, {**inherited, **self.propagated})
-        # Entries are not inherited if they would exceed the limits. The short ids of a trace go first.
-        propagated = self.propagated
-        fields = write_fields(metadata, propagated)
-        for name, value in sorted(inherited.items(), key=lambda entry: len(entry[1])):
-            with suppress(ValueError):
-                more = {name: value, **propagated}
-                fields = write_fields(metadata, more)
-                propagated = more
-        return fields
+        if dropped:
+            own = {*metadata, *self.propagated, *inherited}
+            warn_of_dropped(name for name in dropped if name not in own)
+        return write_with_inherited(metadata, self.propagated, inherited)
 
 
 def current(source: MetadataSource) -> Metadata:
@@ -272,6 +293,7 @@ class Call:
         # The default timeout does not limit a whole stream, so it is no part of `deadline`.
         self.deadline = inf if timeout is None else monotonic() + timeout
         self._inherited: Metadata = {}
+        self._dropped: Sequence[str] = ()
         self._repeated: Metadata = {}  # The server's entries that each resumption has.
         self.origin: Origin | None = None  # Identifies the connection of the handler that makes this call.
         self._depth = 0  # The number of handlers that wait for this call.
@@ -283,16 +305,19 @@ class Call:
             if not context._runs_to_end:
                 self.deadline = min(self.deadline, context.deadline or inf)
             self._inherited = context.propagated
+            self._dropped = context._unlisted
+            if PRIORITY_ENTRY in context.metadata:
+                self._inherited = {PRIORITY_ENTRY: context.metadata[PRIORITY_ENTRY], **self._inherited}
         self.begin(default_timeout if timeout is None else inf)
 
     def begin(self, start_timeout: float) -> None:
         """Makes this a new call with the current metadata. A resumable stream does so for each resumption."""
-        self.fields = self.options.fields(self._inherited, self._repeated)
+        self.fields = self.options.fields(self._inherited, self._repeated, self._dropped)
         self.start_deadline = min(self.deadline, monotonic() + start_timeout)
         self.attempts = Attempts(self.method.idempotent)
 
     def inherit(self, propagated: Metadata) -> None:
-        """Adds propagated entries for `renew_metadata`. They are left out if the metadata is full."""
+        """Adds propagated entries for `renew_metadata`."""
         self._inherited = {**self._inherited, **propagated}
 
     def renew_metadata(self, added: Metadata) -> None:

@@ -18,6 +18,7 @@ from ._intercepted import check_interceptors
 from ._interceptors import Chain, Interceptor
 from ._links import Links
 from ._owner import Owner
+from ._propagation import PRIORITY_ENTRY
 from ._reconnect import Reconnector
 from ._source import Requests
 from ._streaming import ResponseStream
@@ -25,7 +26,6 @@ from ._target import Target
 from ._yielding import yield_if_unsent
 
 T = TypeVar("T")
-_PRIORITY_ENTRY = "rpcnet-priority"
 _PRIORITIES = range(-128, 128)
 
 
@@ -187,15 +187,15 @@ class BaseStub(Generic[T]):
     ) -> Self:
         """Returns a copy with further options. `timeout` limits each whole call, in seconds.
 
-        `metadata` and `propagated` are added to the requests, and handlers pass the latter on to their own calls.
+        `metadata` and `propagated` are added to the requests. Directors pass the latter on to their workers.
         `metadata` can be a function, which runs for each call and each resumption, and must not block. The metadata of
         responses is stored in `response_metadata`. Among calls that wait for a slot at a director, a higher
-        `priority` goes first. It is between -128 and 127, and 0 by default.
+        `priority` goes first. It is between -128 and 127, and by default 0, or that of the handler's own call.
         """
         if priority is not None:
             if not isinstance(priority, int) or priority not in _PRIORITIES:
                 raise ValueError("invalid `priority`: use a whole number from -128 to 127")
-            metadata = _merge(metadata or {}, {_PRIORITY_ENTRY: f"{priority:d}"}, without=set())
+            metadata = _merge(metadata or {}, {PRIORITY_ENTRY: f"{priority:d}"}, without=set())
         old = self._options
         stub = copy(self)
         stub._options = Options(

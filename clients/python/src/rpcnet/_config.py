@@ -47,6 +47,8 @@ class Config:
     # The bytes of requests that the services hold, on all connections together, before senders wait. By default, an
     # eighth of the memory of the control group or the machine, between 128 MiB and 2 GiB.
     memory_budget: int | None = None
+    # Sends the texts of exceptions, and the reasons for waiting or for being unready. Only for trusted callers.
+    send_error_texts: bool = False
 
     def __post_init__(self) -> None:
         for name in _LIMITS:

@@ -12,6 +12,12 @@ _OF_WORKER = 0x01
 _UNCERTAIN = 0x02
 _BUDGET_FULL = b"memory budget full: see `with_memory_budget`"
 _INVALID_ARGUMENT = re.compile("invalid argument `([^`]+)`: (.*)")
+# The kinds of mistakes, in serde's words. The text after them can quote the value.
+_MISTAKE = re.compile(r"invalid (type|value|length)|unknown (variant|field|argument)|(missing|duplicate) field `\w+`")
+_PATH = re.compile("cannot decode the arguments: (`[^`]+`: )")
+# The decoders of the Python and TypeScript packages describe another shape without its values.
+_OTHER_SHAPE = re.compile("cannot decode (a message: .*|for .*; check that both sides have compatible versions)")
+REFUSED = "the value was refused"
 
 
 class Executed(Enum):
@@ -48,6 +54,9 @@ class InvalidArgument:
 class RpcError(Exception):
     """A failed call. `executed` tells whether it is safe to repeat."""
 
+    _without_values: str | None = None  # Replaces `message` in logs and spans, if that can quote a request.
+    _is_internal = False  # Whether `message` is about the inside of a server that has the error.
+
     def __init__(
         self, kind: ErrorKind, executed: Executed, message: str, invalid_argument: InvalidArgument | None = None
     ) -> None:
@@ -60,7 +69,10 @@ class RpcError(Exception):
         return self.message
 
     def with_executed(self, executed: Executed) -> "RpcError":
-        return RpcError(self.kind, executed, self.message, self.invalid_argument)
+        error = RpcError(self.kind, executed, self.message, self.invalid_argument)
+        error._without_values = self._without_values
+        error._is_internal = self._is_internal
+        return error
 
 
 class ApplicationError(RpcError, Generic[E]):
@@ -136,11 +148,28 @@ EXITS = (GeneratorExit, KeyboardInterrupt, SystemExit)
 
 
 class Failed(Exception):
-    """Ends an incoming call with a status."""
+    """Ends an incoming call with a status. Any caller may read `description`, but not `internal`."""
 
-    def __init__(self, status: Status, description: str = "") -> None:
+    def __init__(self, status: Status, description: str = "", internal: str = "") -> None:
         self.status = status
         self.description = description
+        self.internal = internal
+        self.without_values: str | None = None  # As in `RpcError`.
+
+    @staticmethod
+    def because_of(status: Status, error: RpcError) -> "Failed":
+        failure = Failed(status, internal=error.message) if error._is_internal else Failed(status, error.message)
+        failure.without_values = error._without_values
+        return failure
+
+    def text(self) -> str:
+        return "; ".join(filter(None, (self.description, self.internal)))
+
+    def to_error(self) -> RpcError:
+        """Returns the form that the worker's interceptors see."""
+        error = from_status(self.status, self.text().encode(errors="replace"))
+        error._without_values = self.without_values
+        return error
 
 
 _FAILURES: dict[int, tuple[ErrorKind, str]] = {
@@ -175,13 +204,26 @@ def from_status(status: int, detail: bytes = b"", forwarded: bytes = b"") -> Rpc
     kind, message = _FAILURES.get(status, (ErrorKind.PROTOCOL, f"unknown status {status:#x}: update the client"))
     text = printable(detail[:_TEXT_MAX].decode(errors="replace"))
     if status == Status.MALFORMED and (parts := _INVALID_ARGUMENT.fullmatch(text)):
-        return RpcError(kind, Executed.NO, text, InvalidArgument(parts[1], parts[2]))
+        error = RpcError(kind, Executed.NO, text, InvalidArgument(parts[1], parts[2]))
+        error._without_values = str(InvalidArgument(parts[1], _mistake(parts[2])))
+        return error
     flags = forwarded[0] if forwarded else 0
     executed = Executed.MAYBE if flags & _UNCERTAIN else _executed(status)
     error_type = LostWorker if status == Status.STOPPED and flags & _OF_WORKER else RpcError
     if status == Status.OVERLOADED and detail == _BUDGET_FULL and executed is Executed.NO:
         error_type = BudgetFull
-    return error_type(kind, executed, f"{message} ({text})" if text else message)
+    error = error_type(kind, executed, f"{message} ({text})" if text else message)
+    error._is_internal = True
+    if status == Status.MALFORMED and text and not _OTHER_SHAPE.fullmatch(text):
+        path = _PATH.match(text)
+        error._without_values = f"{message} ({path[1] if path else ''}{_mistake(text)})"
+    return error
+
+
+def _mistake(text: str) -> str:
+    """Returns the kind of mistake in a server's refusal."""
+    found = _MISTAKE.search(text)
+    return found[0] if found else REFUSED
 
 
 def _executed(status: int) -> Executed:

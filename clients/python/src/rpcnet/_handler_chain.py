@@ -5,7 +5,8 @@ from enum import Enum, auto
 from functools import partial
 
 from ._call import Context
-from ._errors import ErrorKind, Failed, RpcError, Status, from_status
+from ._errors import ErrorKind, Failed, RpcError, Status
+from ._frames import write_fields
 from ._intercepted import InterceptedCall, Proceed
 
 _REFUSALS = {
@@ -25,6 +26,23 @@ class IncomingCall(InterceptedCall):
 
 
 WorkerInterceptor = Callable[[IncomingCall, Proceed], Awaitable[None]]
+
+
+def propagate_metadata(*names: str) -> WorkerInterceptor:
+    """Returns an interceptor with which the calls of handlers inherit these entries, marked by the caller or not.
+
+    Callers choose the values, so do not list an entry that other services trust. Raises `ValueError` for a name that
+    metadata cannot have.
+    """
+    for name in names:
+        write_fields({name: b""})
+
+    async def propagate(call: IncomingCall, proceed: Proceed) -> None:
+        metadata = call.context.metadata
+        call.context.propagated.update({name: metadata[name] for name in names if name in metadata})
+        await proceed()
+
+    return propagate
 
 
 class _Stage(Enum):
@@ -53,7 +71,7 @@ class HandlerChain:
         except RpcError as error:
             # These statuses promise that the handler has not run.
             if self._stage is _Stage.ADMITTING and error.kind in _REFUSALS:
-                raise Failed(_REFUSALS[error.kind], error.message) from None
+                raise Failed.because_of(_REFUSALS[error.kind], error) from None
             if error is not self._shown:
                 raise
         finally:
@@ -75,7 +93,7 @@ class HandlerChain:
             self._outcome = await self._serve()
         except Failed as failure:
             self._outcome = failure
-            self._shown = from_status(failure.status, failure.description.encode(errors="replace"))
+            self._shown = failure.to_error()
             raise self._shown from None
         except BaseException as error:
             self._outcome = error

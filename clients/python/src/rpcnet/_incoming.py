@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING, Any
 from . import _frames as wire
 from ._batching import Entry
 from ._call import CURRENT, Context, Method, keep_slot
-from ._errors import EXITS, ApplicationError, Failed, RpcError, Status, from_status
+from ._disclosure import failure_for_caller, log_exception, log_failure, text_without_values
+from ._errors import EXITS, ApplicationError, Failed, RpcError, Status
 from ._frames import Reader, frame
 from ._handler_chain import HandlerChain, IncomingCall
 from ._handover import StreamCall
@@ -43,7 +44,6 @@ _BEFORE_START = {
 # A handler is stopped this much before the deadline, so that the response arrives in time.
 _MARGIN_SHARE = 1 / 32
 _MARGIN_MAX = 0.1
-_DESCRIPTION_BYTES_MAX = 1024
 _HOW_TO_ALLOW = (
     "the caller is the director or server that this program has dialed, so add a name from its certificate to `allow` "
     "in the trait, run `rpcnet sync`, and connect with `ca_file`"
@@ -74,9 +74,10 @@ class Incoming:
         self.expires_at = deadline or inf
         self._session = session
         self._reader = reader
-        self._context = Context(*wire.read_metadata(fields), deadline)
+        self._context = Context({}, {}, deadline)
         self._context._origin = session.identity
         if fields:
+            self._context._receive(fields)
             self._context._depth = wire.read_depth(fields)
         self._is_streaming = is_streaming
         # The first limit of the responses, if they need credit.
@@ -221,6 +222,7 @@ class Incoming:
         CURRENT.set(self._context)
         fields = wire.NO_FIELDS
         returned: ApplicationError[object] | None = None
+        failure: Failed | None = None
         try:
             handler = self._check()
             error_class = None
@@ -235,30 +237,41 @@ class Incoming:
                 returned = ApplicationError(error.error, error_class)
                 message = self._encode(handler.method, handler.method.error, error.error)
             fields = wire.write_fields(self._context.response_metadata, error_class=error_class)
-        except Failed as failure:
-            status = failure.status
-            message = failure.description.encode(errors="replace")[:_DESCRIPTION_BYTES_MAX]
+        except Failed as error:
+            # A copy has no traceback, which would form a cycle with this frame.
+            failure = Failed(error.status, error.description, error.internal)
+            failure.without_values = error.without_values
+            log_failure(self._method_name(), failure)
         except EXITS:
             raise
-        except BaseException as error:
-            status = self._status or Status.INTERNAL
-            message = b""
+        except BaseException as error:  # noqa: BLE001 - the exception is logged.
+            failure = Failed(self._status or Status.INTERNAL)
             if not self._status or (self._context._runs_to_end and not isinstance(error, asyncio.CancelledError)):
-                name = self._handler and self._handler.method.name
-                log.exception("the handler of %s failed%s", name, _in_trace(self._context))
+                log_exception(log, f"the handler of {self._method_name()} failed{_in_trace(self._context)}", error)
+                failure.internal = f"{type(error).__name__}: {text_without_values(error)}"
         if self._stream_call and self._stream_call.is_superseded:
-            status = Status.STOPPED
-            message = wire.SUPERSEDED
-        elif self._stage is _Stage.WAITING:
-            status = _BEFORE_START.get(status, status)
-            has_queued = self._stream_call or (self._slot and self._slot.turn)
-            if status is Status.EXPIRED and has_queued and self._handler and self._handler.pool:
-                message = self._handler.pool.describe_wait().encode()
+            failure = Failed(Status.STOPPED, wire.SUPERSEDED.decode())
+        elif failure and self._stage is _Stage.WAITING:
+            failure = self._before_start(failure)
         self._end()
         if self._intercepted:
-            has_result = status in (Status.OK, Status.APPLICATION)
-            self._intercepted._end(returned if has_result else from_status(status, message))
+            self._intercepted._end(failure.to_error() if failure else returned)
+        if failure:
+            status = failure.status
+            message = failure_for_caller(failure, self._session.config)
         return wire.RESPONSE_HEAD.pack(self._id, status) + fields, message
+
+    def _before_start(self, failure: Failed) -> Failed:
+        """Returns the failure of a call whose handler has not run."""
+        failure.status = _BEFORE_START.get(failure.status, failure.status)
+        has_queued = self._stream_call or (self._slot and self._slot.turn)
+        if failure.status is Status.EXPIRED and has_queued and self._handler and self._handler.pool:
+            failure = Failed(Status.EXPIRED, "waiting for a slot", self._handler.pool.describe_occupants())
+            log_failure(self._method_name(), failure)
+        return failure
+
+    def _method_name(self) -> str:
+        return self._handler.method.name if self._handler else "an unknown method"
 
     def _intercept(self, handler: Handler) -> Awaitable[bytes]:
         interceptors = self._session.host.interceptors
@@ -401,13 +414,13 @@ class Incoming:
         try:
             return list(method.decode(method.arguments, message))
         except RpcError as error:
-            raise Failed(Status.MALFORMED, error.message) from None
+            raise Failed.because_of(Status.MALFORMED, error) from None
 
     async def _read_arguments(self, method: Method[Any], intake: Intake) -> list[object]:
         try:
             kind, message = await intake.read_arguments()
         except RpcError as error:
-            raise Failed(Status.MALFORMED, error.message) from None
+            raise Failed.because_of(Status.MALFORMED, error) from None
         if kind == wire.TOO_LARGE:
             raise Failed(Status.REQUEST_TOO_LARGE)
         arguments = self._decode(method, message)
@@ -484,8 +497,9 @@ def _is_blocking_stream(result: object) -> bool:
 def _close(method: Method[Any], generator: Generator[object, Any, object]) -> None:
     try:
         generator.close()
-    except Exception:
-        log.exception("the handler of %s failed while it was closed%s", method.name, _in_trace(Context.current()))
+    except Exception as error:  # noqa: BLE001 - the exception is logged.
+        text = f"the handler of {method.name} failed while it was closed{_in_trace(Context.current())}"
+        log_exception(log, text, error)
 
 
 def _in_trace(context: Context) -> str:

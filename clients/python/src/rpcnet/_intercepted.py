@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from inspect import iscoroutinefunction, isfunction
 from time import monotonic
 
+from ._disclosure import log_exception
 from ._errors import EXITS, ErrorKind, RpcError
 
 _log = logging.getLogger("rpcnet.calls")
@@ -28,8 +29,8 @@ class InterceptedCall:
                 callback(error)
             except EXITS:
                 raise
-            except BaseException:  # noqa: BLE001
-                _log.exception("the `on_end` callback of %s failed", self.method)
+            except BaseException as failure:  # noqa: BLE001
+                log_exception(_log, f"the `on_end` callback of {self.method} failed", failure)
 
 
 Proceed = Callable[[], Awaitable[None]]

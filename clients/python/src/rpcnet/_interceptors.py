@@ -23,7 +23,7 @@ class OutgoingCall(InterceptedCall):
         super().__init__(method)
         self._target = target
         self.metadata: dict[str, str | bytes] = {}
-        self.propagated: dict[str, str | bytes] = {}  # Servers pass these on. They replace only inherited entries.
+        self.propagated: dict[str, str | bytes] = {}  # Directors pass these on. They replace only inherited entries.
 
 
 Interceptor = Callable[[OutgoingCall, Proceed], Awaitable[None]]

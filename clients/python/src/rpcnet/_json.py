@@ -85,7 +85,7 @@ def _converting(action: str) -> Iterator[None]:
         yield
     except RecursionError:
         raise ValueError(f"cannot {action}: values are nested too deeply for Python") from None
-    except (ValueError, TypeError, OverflowError) as error:
+    except (ValueError, TypeError, OverflowError, BufferError) as error:
         cause = str(error)
         if isinstance(error, Refusal) and error.path:
             cause = f"`{error.path.removeprefix('.')}`: {error.reason}"

@@ -9,7 +9,7 @@ from http import HTTPStatus
 
 from ._forks import sockets
 
-_Readiness = Callable[[], dict[str, str]]
+_Readiness = Callable[[], str | None]  # Returns the body of a failed probe.
 _TIMEOUT = 5.0
 _REQUEST_BYTES_MAX = 8192
 
@@ -36,8 +36,8 @@ async def _answer(readiness: _Readiness, reader: asyncio.StreamReader, writer: a
 
 def _route(request: bytes, readiness: _Readiness) -> tuple[HTTPStatus, str]:
     match request.partition(b"?")[0].split()[:2]:
-        case [b"GET", b"/readyz"] if reasons := readiness():
-            return HTTPStatus.SERVICE_UNAVAILABLE, "".join(f"{name}: {reason}\n" for name, reason in reasons.items())
+        case [b"GET", b"/readyz"] if body := readiness():
+            return HTTPStatus.SERVICE_UNAVAILABLE, body
         case [b"GET", b"/readyz" | b"/livez"]:
             return HTTPStatus.OK, "ok\n"
     return HTTPStatus.NOT_FOUND, "use GET /readyz or GET /livez\n"

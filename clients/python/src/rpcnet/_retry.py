@@ -77,6 +77,7 @@ class Attempts:
         is_loss = error.kind is ErrorKind.CONNECTION and error.executed is not Executed.NO
         if is_loss and self._is_last() and not error.message.startswith(_KEEPS_LOSING):
             error = RpcError(error.kind, error.executed, f"{_KEEPS_LOSING}: {error}")
+        error._is_internal = True
         return error.with_executed(Executed.MAYBE) if self.may_have_run and error.executed is Executed.NO else error
 
     def _is_last(self) -> bool:

@@ -37,12 +37,12 @@ class Pool:
     def has_free_slot(self) -> bool:
         return self._used < self.size
 
-    def describe_wait(self) -> str:
-        """Returns the detail for the error of a call that has expired in the queue."""
+    def describe_occupants(self) -> str:
+        """Names the methods that hold the slots, for a call that has expired in the queue."""
         methods = (+self._occupants).most_common()
         named = ", ".join(f"{method} ({calls})" for method, calls in methods[:_NAMED_MAX])
         others = " and others" if methods[_NAMED_MAX:] else ""
-        return f"waiting for a slot; the slots are held by {named}{others}" if methods else "waiting for a slot"
+        return f"the slots are held by {named}{others}" if methods else ""
 
     def request(
         self, holder: Hashable, ends_by: float = inf, estimate: Estimate | None = None, method: str = ""

@@ -17,6 +17,7 @@ from ._config import Config
 from ._connection import Connection
 from ._dial import each_address
 from ._director_log import DirectorLog
+from ._disclosure import readiness_for_caller, text_without_values
 from ._errors import ErrorKind, RpcError
 from ._forced_exit import ForcedExit
 from ._forks import on_stop_signal
@@ -110,7 +111,8 @@ class Worker:
     registrations. It can be a function, which runs for each of them, and must not block. `async with` starts the
     worker. At its end, the calls in flight get `shutdown_timeout` to finish.
 
-    `probe_address` is a host and a port for HTTP probes: `/readyz` reports the `readiness`, and `/livez` succeeds.
+    `probe_address` is a host and a port for HTTP probes: `/readyz` fails unless the worker is ready, and `/livez`
+    succeeds. The reasons of a failed probe go to the log.
 
     `slots` is the number of calls that run at once, for all directors together. Further calls wait at the directors. A
     mapping has a pool of slots for each key: `"Service"`, `"Service.method"`, or a tuple of such names.
@@ -152,6 +154,7 @@ class Worker:
         self._probe_address = probe_address
         self._probes: asyncio.Server | None = None
         self._checks: dict[str, Callable[[], bool]] = {}
+        self._logged_reasons: dict[str, str] = {}
         self._watchdog: Watchdog | None = None
         self._run = 0
         self._connection_numbers = itertools.count()
@@ -161,7 +164,7 @@ class Worker:
     async def __aenter__(self) -> Self:
         if not self._tasks:
             if self._probe_address:
-                self._probes = await serve_probes(self._probe_address, self.readiness)
+                self._probes = await serve_probes(self._probe_address, self._probe)
             self._watchdog = Watchdog(self._name, self._host)
             # The worker may have been created before a fork, or have run on another loop.
             self._run = secrets.randbits(64)
@@ -214,6 +217,17 @@ class Worker:
 
     def readiness(self) -> dict[str, str]:
         """Returns the components that are not ready, with the reasons. The result is empty if the worker is ready."""
+        return self._reasons(lambda error: type(error).__name__)
+
+    def _probe(self) -> str | None:
+        """Returns the body of a failed probe, and logs its reasons if they have changed."""
+        reasons = self._reasons(lambda error: f"{type(error).__name__}: {text_without_values(error)}")
+        if reasons and reasons != self._logged_reasons:
+            log.warning("%s is not ready: %s", self._name, "; ".join(map(": ".join, reasons.items())))
+        self._logged_reasons = reasons
+        return readiness_for_caller(reasons, self._config) if reasons else None
+
+    def _reasons(self, describe: Callable[[Exception], str]) -> dict[str, str]:
         reasons = {}
         if not self._tasks:
             reasons["worker"] = "not running, or shutting down"
@@ -228,8 +242,7 @@ class Worker:
                 if not check():
                     reasons[name] = "the check has failed"
             except Exception as error:  # noqa: BLE001 - a check can raise anything.
-                # Probes need no login, and the error's text may contain a secret.
-                reasons[name] = f"its check has raised {type(error).__name__}"
+                reasons[name] = f"its check has raised {describe(error)}"
         return reasons
 
     async def run(self, *, exit_when_stuck_for: float | None = None) -> None:

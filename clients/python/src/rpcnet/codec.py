@@ -108,6 +108,8 @@ def _binary(value: Any, encodes: bool) -> Any:
         return bytes(U8(item, encodes) for item in value)
     if _arrays.is_vector(value, "uint8"):
         return value.tobytes()
+    if isinstance(value, memoryview) and not value.c_contiguous:
+        return value.tobytes()
     return _check(value, (bytes, bytearray, memoryview), "bytes")
 
 
@@ -361,7 +363,11 @@ def map_of(keys: Codec, values: Codec, as_pairs: bool = False) -> Codec:
         if not (encodes and as_pairs):
             value = value.pairs if isinstance(value, Pairs) else list(_check(value, Mapping, "dict").items())
         pairs = _pairs(keys, values, value, encodes)
-        return to_map(pairs) if encodes else pairs if as_pairs else _check(to_map(pairs), dict, "unique keys")
+        if encodes or as_pairs:
+            return to_map(pairs) if encodes else pairs
+        if isinstance(entries := to_map(pairs), Pairs):
+            raise Invalid("the map has keys that are equal in Python")
+        return _check(entries, dict, "dict")
 
     return convert
 

@@ -10,10 +10,12 @@ from functools import partial
 from opentelemetry import context, propagate, trace
 
 from ._batching import BATCH_TRACE, BatchTrace
+from ._disclosure import text_without_values, traceback_without_values
 from ._errors import ApplicationError, ErrorClass, ErrorKind, RpcError
 from ._handler_chain import IncomingCall
 from ._intercepted import Proceed, outcome_name
 from ._interceptors import OutgoingCall
+from ._propagation import Telemetry
 from ._target import Target
 
 __all__ = ["trace_calls"]
@@ -54,7 +56,7 @@ def _entries() -> dict[str, bytes]:
     """Returns the metadata that continues the current trace."""
     headers: dict[str, str] = {}
     propagate.inject(headers)
-    return {name.lower(): value.encode() for name, value in headers.items()}
+    return {name.lower(): Telemetry(value.encode()) for name, value in headers.items()}
 
 
 @contextmanager
@@ -73,11 +75,18 @@ def _call_span(
         yield span
     except Exception as error:
         if not isinstance(error, RpcError):
-            span.record_exception(error)
+            _record(span, error)
             unexpected.append(error)
         raise
     finally:
         context.detach(token)
+
+
+def _record(span: trace.Span, error: Exception) -> None:
+    message = _description(error) if isinstance(error, RpcError) else text_without_values(error)
+    # The traceback of a typed error ends with its fields.
+    stack = "" if isinstance(error, ApplicationError) else traceback_without_values(error)
+    span.record_exception(error, {"exception.message": message, "exception.stacktrace": stack})
 
 
 def _server_attributes(target: Target) -> dict[str, str | int]:
@@ -109,7 +118,8 @@ def _is_server_fault(error: BaseException) -> bool:
 def _description(error: BaseException) -> str:
     """Leaves out the fields of a typed error, which may contain personal data."""
     if not isinstance(error, ApplicationError):
-        return str(error) if isinstance(error, RpcError) else f"{type(error).__name__}: {error}"
+        text = text_without_values(error)
+        return text if isinstance(error, RpcError) else f"{type(error).__name__}: {text}"
     name = type(error.error).__name__
     if name == "HandlerError":
         return str(getattr(error.error, "message", name))
@@ -122,5 +132,11 @@ def _batch_span(name: str, size: int, calls: list[trace.SpanContext]) -> Iterato
     first = next((call for call in calls if call.trace_flags.sampled), calls[0])
     parent = trace.set_span_in_context(trace.NonRecordingSpan(first))
     links = [trace.Link(call) for call in calls]
-    with _tracer.start_as_current_span(f"batch {name}", parent, attributes={"rpcnet.batch.size": size}, links=links):
-        yield
+    span = _tracer.start_span(f"batch {name}", parent, attributes={"rpcnet.batch.size": size}, links=links)
+    with trace.use_span(span, end_on_exit=True, record_exception=False, set_status_on_exception=False):
+        try:
+            yield
+        except Exception as error:
+            _record(span, error)
+            span.set_status(trace.StatusCode.ERROR, _description(error))
+            raise
