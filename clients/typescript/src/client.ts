@@ -1,5 +1,7 @@
 // The client's public interface: its calls, its state, and closing.
 
+/// <reference lib="esnext.disposable" preserve="true" />
+
 import { Connector, Demand } from "./connector.js";
 import { shareClass } from "./copies.js";
 import type { RpcError } from "./errors.js";
@@ -181,6 +183,11 @@ export class Client {
     self.#connector.close(timeLeft);
     self.#calls.paused.forEach((wake) => wake());
     return self.#closed;
+  }
+
+  /** Closes the client at the end of `await using`. Without the symbol, a browser gets a member named `undefined`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   /** Calls a method that returns one value. Generated clients call this. */

@@ -8,8 +8,8 @@ export function shareClass(Class: { prototype: object }, name: string): void {
   Object.defineProperty(Class, Symbol.hasInstance, {
     value(this: object, value: unknown): boolean {
       // Subclasses inherit this method, but are not shared.
-      if (this !== Class) return Function.prototype[Symbol.hasInstance].call(this, value);
-      return typeof value === "object" && value !== null && Object.getPrototypeOf(value)?.[brand] === true;
+      if (this !== Class) return Object[Symbol.hasInstance].call(this, value);
+      return Object.getPrototypeOf(Object(value))?.[brand] === true;
     },
   });
 }

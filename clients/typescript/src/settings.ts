@@ -1,6 +1,7 @@
 // The options of clients and calls, and the checked form of a client's.
 
 import { invalid, type RpcError } from "./errors.js";
+import { logHandlerError } from "./handler-log.js";
 import type { Interceptor } from "./interceptors.js";
 import type { LivenessSettings } from "./lifecycle/liveness.js";
 import type { LifecycleSettings } from "./lifecycle/states.js";
@@ -55,7 +56,7 @@ export interface ClientOptions {
   interceptors?: Interceptor[];
   /** The services that the server can call on this client's connections. */
   services?: Service[];
-  /** Receives what a handler throws, other than its application error. The default is `console.error`. */
+  /** Receives what a handler throws, other than its application error. By default, it goes to the console. */
   onHandlerError?: (error: unknown, method: string) => void;
 }
 
@@ -136,7 +137,7 @@ export function settingsOf(url: UrlSource, platform: Platform, options: ClientOp
     maxMessageSize: optional("maxMessageSize") ?? Default.maxMessageSize,
     metadata: options.metadata,
     routes: options.services && routesOf(options.services),
-    onHandlerError: options.onHandlerError ?? console.error,
+    onHandlerError: options.onHandlerError ?? logHandlerError,
   };
 }
 

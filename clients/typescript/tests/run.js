@@ -125,9 +125,11 @@ const jsonGateway = await import("./json-gateway.js");
 const login = await import("./login.js");
 const suites = await import("./suites.js");
 const opentelemetry = await import("./opentelemetry.js");
+const markers = await import("./markers.js");
+const newProject = await import("./new-project.js");
 const { platform } = await import("./support.js");
 const ca = readFileSync(languages.ca, "utf8");
-const ofNode = { node, network, bundles, commonjs, jsonGateway, login, opentelemetry };
+const ofNode = { node, network, bundles, commonjs, jsonGateway, login, opentelemetry, markers, newProject };
 Object.assign(platform, { isNode: true, suites: ofNode, certificateOf, ca });
 await test("Node", (name, argument) => suites[name](argument));
 

@@ -7,7 +7,39 @@ import { attempt, type Codec, entriesOf, expected, reading, unit, within } from 
 
 export * from "./native.js";
 export * from "./times.js";
-export * from "./values.js";
+export type { View, Bytes, NumberArray, BigIntArray, Codec } from "./values.js";
+export {
+  unit,
+  bool,
+  string,
+  char,
+  u8,
+  u16,
+  u32,
+  i8,
+  i16,
+  i32,
+  u64,
+  u128,
+  i64,
+  i128,
+  oneOf,
+  f64,
+  f32,
+  stringOrNumber,
+  bytes,
+  buffer,
+  nothing,
+  option,
+  clearable,
+  nestedOption,
+  list,
+  tuple,
+  map,
+  lazy,
+  opaque,
+  json,
+} from "./values.js";
 
 /** A variant or a field. `name` is the name in TypeScript, and the one that Rust reads. */
 export interface Member {

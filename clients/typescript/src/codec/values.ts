@@ -103,10 +103,16 @@ export const string: Codec<string> = {
   read: (unpacker) => unpacker.string(),
 };
 export const char = checked<string>("one character", (value) => isText(value) && /^.$/su.test(value));
-export const [u8, u16, u32] = [8, 16, 32].map((bits) => small(0, 2 ** bits));
-export const [i8, i16, i32] = [7, 15, 31].map((bits) => small(-(2 ** bits), 2 ** bits));
-export const [u64, u128] = [64n, 128n].map((bits) => big(0n, 1n << bits));
-export const [i64, i128] = [63n, 127n].map((bits) => big(-1n << bits, 1n << bits));
+export const u8 = small(0, 2 ** 8);
+export const u16 = small(0, 2 ** 16);
+export const u32 = small(0, 2 ** 32);
+export const i8 = small(-(2 ** 7), 2 ** 7);
+export const i16 = small(-(2 ** 15), 2 ** 15);
+export const i32 = small(-(2 ** 31), 2 ** 31);
+export const u64 = big(0n, 2n ** 64n);
+export const u128 = big(0n, 2n ** 128n);
+export const i64 = big(-(2n ** 63n), 2n ** 63n);
+export const i128 = big(-(2n ** 127n), 2n ** 127n);
 
 /** Returns the codec of an enum that is encoded as an integer. */
 export const oneOf = <const T extends number>(values: T[]): Codec<T> =>

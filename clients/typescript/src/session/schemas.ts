@@ -54,7 +54,7 @@ export class Comparison {
     const { call } = attempt;
     this.#calls++;
     // After a failure, the second, fourth, eighth call and so on try again, and do not wait.
-    const isDue = this.#state === State.failed && Number.isInteger(Math.log2(this.#calls));
+    const isDue = this.#state === State.failed && (this.#calls & (this.#calls - 1)) === 0;
     if (isDue || this.#state === State.new) void this.#compare();
     if (this.#state === State.first) await attempt.wait(this.#waiters);
     const reason = this.#refused.get(call.method.definition.name);
