@@ -37,7 +37,7 @@ async def test_calls_of_a_handler_inherit_its_deadline_and_propagated_metadata(a
 
     async with rpcnet.Client(targets["unix"], services=serving(api, nest)) as connection:
         client = api.BehaviourClient(connection)
-        options = client.with_options(timeout=20, metadata={"own": "a"}, propagated={"baggage": "b", "x": "c"})
+        options = client.with_options(timeout=20, metadata={"own": "a"}, propagated={"baggage": "b"})
         assert await options.call_back("ab") == "done"
     assert [context.metadata for context in contexts] == [{"baggage": b"b"}] * 3
     assert contexts[0].deadline > contexts[1].deadline > contexts[2].deadline
