@@ -2,7 +2,7 @@
 
 /** A server's refusal up to the field and the kind of the mistake. The text after them can quote the value. */
 const REFUSAL =
-  /.*?(invalid argument `[^`]*`: |the server refused the request( .cannot decode the arguments: `[^`]*`: )?)((invalid|unknown|missing) (type|value|length|variant|field))?/;
+  /^.*?(invalid argument `[^`]*`: |the server refused the request( .cannot decode the arguments: `[^`]*`: )?)((invalid|unknown|missing) (type|value|length|variant|field))?/s;
 
 /** Logs an exception, or only the start of the refusal that has caused it. */
 export function logHandlerError(error: unknown, method: string): void {
