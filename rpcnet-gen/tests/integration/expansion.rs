@@ -20,9 +20,11 @@ fn the_files_contain_the_same_items_as_the_macro_generates() {
         generated.extend(items(syn::parse_file(&text).expect("a file that is Rust")));
     }
     let expanded = items(expanded(parse(Path::new(SHOP))));
-    // This attribute belongs to imports, which are not compared. Only the macro names `client!` for rustc's errors.
+    // This attribute belongs to imports, which are not compared. Only the macro names `client!` for rustc's errors,
+    // and has hints for the optimizer.
     let plain = |item: &String| {
-        item.replace("# ! [allow (clippy : : pub_use)] ", "").replace("client_without_the_option_implement", "client")
+        let item = item.replace("# ! [allow (clippy : : pub_use)] ", "").replace("# [inline] pub fn", "pub fn");
+        item.replace("client_without_the_option_implement", "client")
     };
     let mut expanded: Vec<_> = expanded.iter().map(plain).collect();
     generated.sort();

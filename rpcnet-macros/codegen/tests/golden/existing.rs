@@ -61,6 +61,7 @@ impl ::rpcnet::__private::Signature for __Users::find {
 }
 impl<C: ::rpcnet::__private::Channel> __UsersClient::UsersClient<C> {
     /// Calls `Users.find`.
+    #[inline]
     pub fn find<'a>(
         &self,
         names: &'a [&'a str],

@@ -49,6 +49,7 @@ impl ::rpcnet::__private::Signature for __Greeting::greet {
 }
 impl<C: ::rpcnet::__private::Channel> __GreetingClient::GreetingClient<C> {
     /// Greets one person.
+    #[inline]
     pub fn greet(
         &self,
         request: GreetRequest,

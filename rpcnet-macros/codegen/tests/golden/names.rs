@@ -51,6 +51,7 @@ impl ::rpcnet::__private::Signature for __Match::r#type {
 }
 impl<C__: ::rpcnet::__private::Channel> __MatchClient::MatchClient<C__> {
     /// Calls `Match.type`.
+    #[inline]
     pub fn r#type(
         &self,
         r#in: C,

@@ -148,6 +148,7 @@ impl<C: ::rpcnet::__private::Channel> __OrdersClient::OrdersClient<C> {
     /// Counts what is in stock.
     ///
     /// The call has no side effects.
+    #[inline]
     pub(crate) fn count(
         &self,
     ) -> impl ::rpcnet::__private::Future<
@@ -159,6 +160,7 @@ impl<C: ::rpcnet::__private::Channel> __OrdersClient::OrdersClient<C> {
         self.caller.unary::<__Orders::count, _>(())
     }
     /// Calls `shop.Orders.place`.
+    #[inline]
     pub(crate) fn place_order(
         &self,
         item: String,
@@ -173,6 +175,7 @@ impl<C: ::rpcnet::__private::Channel> __OrdersClient::OrdersClient<C> {
     #[deprecated(note = "place it")]
     #[allow(clippy::too_many_arguments)]
     #[allow(deprecated)]
+    #[inline]
     pub(crate) fn order(
         &self,
         item: String,
@@ -185,6 +188,7 @@ impl<C: ::rpcnet::__private::Channel> __OrdersClient::OrdersClient<C> {
     /// Calls `shop.Orders.take_back`.
     #[cfg_attr(docsrs, doc = "Takes it back.")]
     #[cfg(feature = "returns")]
+    #[inline]
     pub(crate) fn take_back(
         &self,
         order: OrderId,

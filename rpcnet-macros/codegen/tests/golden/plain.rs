@@ -91,6 +91,7 @@ impl ::rpcnet::__private::Signature for __Lamp::watch {
 }
 impl<C: ::rpcnet::__private::Channel> __LampClient::LampClient<C> {
     /// Calls `Lamp.toggle`.
+    #[inline]
     pub fn toggle(
         &self,
     ) -> impl ::rpcnet::__private::Future<
@@ -100,6 +101,7 @@ impl<C: ::rpcnet::__private::Channel> __LampClient::LampClient<C> {
         ::rpcnet::__private::received::value::<::rpcnet::__private::Plain<()>, _>(call)
     }
     /// Calls `Lamp.level`.
+    #[inline]
     pub fn level(
         &self,
     ) -> impl ::rpcnet::__private::Future<
@@ -109,6 +111,7 @@ impl<C: ::rpcnet::__private::Channel> __LampClient::LampClient<C> {
         ::rpcnet::__private::received::value::<__Lamp__level, _>(call)
     }
     /// Calls `Lamp.watch`.
+    #[inline]
     pub fn watch(
         &self,
     ) -> impl ::rpcnet::__private::Future<

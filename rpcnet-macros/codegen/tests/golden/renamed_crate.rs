@@ -38,6 +38,7 @@ crate::vendored::network::__private::connect! {
 }
 impl<C: crate::vendored::network::__private::Channel> __PingClient::PingClient<C> {
     /// Calls `Ping.ping`.
+    #[inline]
     fn ping(
         &self,
     ) -> impl crate::vendored::network::__private::Future<

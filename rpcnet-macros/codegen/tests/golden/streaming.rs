@@ -145,6 +145,7 @@ impl ::rpcnet::__private::Signature for __Chat::join {
 }
 impl<C: ::rpcnet::__private::Channel> __ChatClient::ChatClient<C> {
     /// One request, one response.
+    #[inline]
     pub fn rooms(
         &self,
     ) -> impl ::rpcnet::__private::Future<
@@ -156,6 +157,7 @@ impl<C: ::rpcnet::__private::Channel> __ChatClient::ChatClient<C> {
         self.caller.unary::<__Chat::rooms, _>(())
     }
     /// One request, many responses.
+    #[inline]
     pub fn history(
         &self,
         room: String,
@@ -169,6 +171,7 @@ impl<C: ::rpcnet::__private::Channel> __ChatClient::ChatClient<C> {
         self.caller.server_streaming::<__Chat::history, _>((room, lines))
     }
     /// Many requests, one response.
+    #[inline]
     pub fn import<S: ::rpcnet::__private::Requests<Line>>(
         &self,
         room: String,
@@ -182,6 +185,7 @@ impl<C: ::rpcnet::__private::Channel> __ChatClient::ChatClient<C> {
         self.caller.client_streaming::<__Chat::import, _, _>((room,), lines)
     }
     /// Many of both.
+    #[inline]
     pub fn join<S: ::rpcnet::__private::Requests<Line>>(
         &self,
         lines: S,
