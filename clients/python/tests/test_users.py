@@ -65,7 +65,7 @@ CASES = {
     "metadata": (TRUSTED, head(None, {"authorization": "ada", "rpcnet-owner": "ada"}), Status.UNAUTHENTICATED, []),
     "own stream": (TRUSTED, head(b"ada", {"rpcnet-owner": "ada"}), Status.OK, ["ada"]),
     "foreign stream": (TRUSTED, head(b"bob", {"rpcnet-owner": "ada"}), Status.UNAUTHENTICATED, []),
-    "public service": (UNTRUSTED | PUBLIC, head(None), Status.OK, [None]),
+    "public service": (TRUSTED | PUBLIC, head(None), Status.OK, [None]),
     "public with a user": (TRUSTED | PUBLIC, head(b"ada"), Status.OK, ["ada"]),
     "public method": (TRUSTED | {"public": ["Notes.add"]}, head(None), Status.OK, [None]),
     "other public method": (TRUSTED | {"public": ["Notes.list"]}, head(None), Status.UNAUTHENTICATED, []),
@@ -144,6 +144,7 @@ def test_public_names_must_be_served(tmp_path):
     assert rpcnet.Client(target, config).config is config
 
 
-def test_public_without_trusted_directors_warns(tmp_path, caplog):
-    rpcnet.Worker("gpu-1", f"unix:{tmp_path}/socket", [rpcnet.Service([(METHOD, print)])], rpcnet.Config(**PUBLIC))
-    assert "set `trusted_directors`" in caplog.text
+def test_public_without_trusted_directors_is_refused(tmp_path):
+    services = [rpcnet.Service([(METHOD, print)])]
+    with pytest.raises(ValueError, match="set `trusted_directors`"):
+        rpcnet.Worker("gpu-1", f"unix:{tmp_path}/socket", services, rpcnet.Config(**PUBLIC))

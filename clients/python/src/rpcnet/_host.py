@@ -86,7 +86,7 @@ class Host:
         for handler in self._select("public", config.public):
             handler.is_public = True
         if not config.trusted_directors:
-            log.warning("all methods run without a login, not only those in `public`: set `trusted_directors`")
+            raise ValueError("`public` is set, but the other methods are not protected: set `trusted_directors`")
 
     def _select(self, setting: str, names: Iterable[str]) -> list[Handler]:
         selected = []
