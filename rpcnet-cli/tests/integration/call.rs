@@ -138,7 +138,8 @@ async fn explains_wrong_arguments() -> TestResult {
     check("Echo.fail", r#"{"eror":"Point"}"#, "the method has no argument `eror`: expected `error`")?;
     let misspelled = r#"{"error":{"Area":{"corners":{"1":{"Area":{"corner":{}}}}}}}"#;
     check("Echo.fail", misspelled, r#"`error.Area.corners["1"].Area` has no field `corner`: expected `corners`"#)?;
-    check("Echo.fail", "{}", "error")?;
+    // Only the server notices this mistake.
+    crate::common::check(&["call", &addr, "Echo.fail", "{}"], 3, "missing argument `error`")?;
     check("Echo.fail", "[]", "the arguments must be a JSON object with `error`")?;
     check("Echo.fail", "{", "the arguments are not valid JSON: ")?;
     check("Echo", "{}", "add the name of a method")

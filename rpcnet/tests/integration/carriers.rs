@@ -354,7 +354,7 @@ async fn restart_keeps_the_access_control_list_of_a_socket_file() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bbr_carries_large_messages_with_a_large_mtu() {
-    const BBR: rpcnet::CongestionController = rpcnet::CongestionController::Bbr;
+    const BBR: rpcnet::transport::CongestionController = rpcnet::transport::CongestionController::Bbr;
     for mtu in [32_000, u16::MAX] {
         let config = ServerConfig::development().with_congestion_controller(BBR).with_max_mtu(mtu);
         let server = rpcnet::Server::builder(config.build().expect("valid")).register("echo", async |bytes| Ok(bytes));
