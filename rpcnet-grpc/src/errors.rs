@@ -3,7 +3,13 @@
 use base64::Engine;
 use connectrpc::{ConnectError, ErrorCode, ErrorDetail};
 use hyper::header::HeaderValue;
-use rpcnet::{__internal::channel::ABANDONED, __internal::timing::LogLimit, ErrorKind, Executed, RpcError};
+use rpcnet::{
+    __internal::{
+        channel::{ABANDONED, without_values},
+        timing::LogLimit,
+    },
+    ErrorKind, Executed, RpcError,
+};
 use rpcnet_gateway::Exhausted;
 use rpcnet_protobuf::{BoundMethod, TranscodeError};
 
@@ -89,11 +95,11 @@ pub(crate) fn of_response(method: &BoundMethod, error: &TranscodeError) -> Conne
         true => "cannot write the response",
         false => "the response does not fit the .proto file",
     };
-    let message = format!("{problem}: {error}{}", setting_for(error));
+    let setting = setting_for(error);
     if let Some(suppressed) = LOG.next_line(problem) {
-        tracing::error!(method = method.name(), suppressed, "{message}");
+        tracing::error!(method = method.name(), suppressed, "{problem}: {error}{setting}");
     }
-    status(ErrorCode::Internal, &message)
+    status(ErrorCode::Internal, &format!("{problem}: see the log of the gateway{setting}"))
 }
 
 pub(crate) fn of_call(method: &BoundMethod, error: &RpcError) -> ConnectError {
@@ -105,8 +111,9 @@ pub(crate) fn of_call(method: &BoundMethod, error: &RpcError) -> ConnectError {
 
 /// Converts an error that is not a handler's own.
 pub(crate) fn of_channel(error: &RpcError) -> ConnectError {
-    tracing::debug!(%error, "a call for a gRPC client failed");
-    let (code, message) = describe(error);
+    tracing::debug!(error = %without_values(error), "a call for a gRPC client failed");
+    let refusal = error.refusal_text();
+    let (code, message) = describe(error, &refusal);
     if error.kind() == ErrorKind::MessageTooLarge {
         let problem = "gRPC call failed; see the server's `with_max_message_size`";
         return with_executed(exhausted(problem, message), error.executed());
@@ -132,17 +139,17 @@ fn of_handler(method: &BoundMethod, error: &RpcError) -> ConnectError {
 }
 
 /// Returns the code and the message. Only refusals keep their own message, because others can name internal addresses.
-fn describe(error: &RpcError) -> (ErrorCode, &str) {
+fn describe<'a>(error: &RpcError, refusal: &'a str) -> (ErrorCode, &'a str) {
     use ErrorKind::{Connection, Draining, Io, NoWorker, Overloaded, Stream, Tls, Truncated};
     let is_refused = error.executed() == Executed::No;
     match error.late_refusal().unwrap_or(error.kind()) {
         // Clients and proxies repeat calls that fail as `Unavailable`.
         _ if error.is_abandoned() => (ErrorCode::Internal, ABANDONED),
-        ErrorKind::Unauthenticated => (ErrorCode::Unauthenticated, error.message()),
-        ErrorKind::PermissionDenied => (ErrorCode::PermissionDenied, error.message()),
-        ErrorKind::ResourceExhausted | ErrorKind::MessageTooLarge => (ErrorCode::ResourceExhausted, error.message()),
+        ErrorKind::Unauthenticated => (ErrorCode::Unauthenticated, refusal),
+        ErrorKind::PermissionDenied => (ErrorCode::PermissionDenied, refusal),
+        ErrorKind::ResourceExhausted | ErrorKind::MessageTooLarge => (ErrorCode::ResourceExhausted, refusal),
         ErrorKind::Serialization if is_refused || error.late_refusal().is_some() => {
-            (ErrorCode::InvalidArgument, error.message())
+            (ErrorCode::InvalidArgument, refusal)
         }
         ErrorKind::UnknownMethod => (ErrorCode::Unimplemented, "the server does not have this method"),
         ErrorKind::DeadlineExceeded => (ErrorCode::DeadlineExceeded, "the deadline has passed"),

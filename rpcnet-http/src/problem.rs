@@ -8,7 +8,10 @@ use hyper::{
     header::{HeaderValue, WWW_AUTHENTICATE},
 };
 use rpcnet::{
-    __internal::{channel::ABANDONED, encoding::NOT_REPRESENTABLE},
+    __internal::{
+        channel::{ABANDONED, without_values},
+        encoding::NOT_REPRESENTABLE,
+    },
     CallError, ErrorClass, ErrorKind, Executed, RpcError,
     errors::InvalidArgument,
 };
@@ -149,8 +152,9 @@ impl From<CallError<String>> for Problem {
             }
             CallError::Rpc(error) => {
                 let (status, message) = describe(&error);
-                let message = message.map_or_else(|| error.to_string(), str::to_owned);
-                tracing::debug!(%error, "a call for an HTTP client failed");
+                let method = error.method().map(|method| format!("{method}: ")).unwrap_or_default();
+                let message = message.map_or_else(|| method + &error.refusal_text(), str::to_owned);
+                tracing::debug!(error = %without_values(&error), "a call for an HTTP client failed");
                 let invalid_argument = error.invalid_argument().cloned().map(Box::new);
                 Self { executed: error.executed(), invalid_argument, ..Self::new(status, error.kind(), message) }
             }

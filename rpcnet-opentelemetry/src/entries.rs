@@ -39,7 +39,7 @@ pub(crate) fn replace(propagator: &dyn TextMapPropagator, context: &Context, met
             value = Metadata::members_within(&value, room);
         }
         if (1..=room).contains(&value.len()) {
-            let _ = metadata.insert_propagated(name, value);
+            metadata.insert_telemetry(name, value.into());
         }
     }
 }

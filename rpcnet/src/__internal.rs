@@ -5,7 +5,7 @@ pub mod channel {
     pub use crate::{
         call::{
             AnyCall, AnyRequest, ErrorMessage, FAR_APART, Fate, HttpRequest, PastVisit, Phase, Raw, Response,
-            StreamingCall, Timeline, UnaryCall, Verdict, Visits,
+            StreamingCall, Timeline, UnaryCall, Verdict, Visits, without_values,
         },
         channel::{
             Availability, Behalf, Halves, Pending, Properties, RawChannel, RequestSink, ResponseReceiver, StreamKey,

@@ -3,7 +3,10 @@
 use std::{borrow::Cow, mem};
 
 use rpcnet::{
-    __internal::{attempts::Failure, channel::AnyCall},
+    __internal::{
+        attempts::Failure,
+        channel::{AnyCall, without_values},
+    },
     ErrorClass, ErrorKind,
 };
 
@@ -109,8 +112,8 @@ impl<'a> Tracker<'a> {
             }
             _ => {
                 if response.is_none() {
-                    let worker = self.picked.worker.id();
-                    tracing::debug!(%worker, method = self.method, attempt = self.number, %error, "attempt failed");
+                    let (worker, attempt) = (self.picked.worker.id(), self.number);
+                    tracing::debug!(%worker, method = self.method, attempt, error = %without_values(error), "attempt failed");
                 }
                 self.end(now, outcome_of(error), AttemptResult::Failed(error), None);
             }

@@ -29,7 +29,9 @@ async fn the_earlier_deadline_and_only_propagated_metadata_are_passed_on() -> Te
     metadata.insert("authorization", "secret")?;
     metadata.insert_propagated("traceparent", "00")?;
     metadata.insert_propagated("tags-bin", vec![0xff])?;
-    let client = CallerClient::new(InProcess::new(CallerServer::new(())));
+    metadata.insert_propagated("tenant", "blue")?;
+    let listed = rpcnet::interceptors::PropagateMetadata::new(["tags-bin"]);
+    let client = CallerClient::new(InProcess::new(rpcnet::Service::with_interceptor(CallerServer::new(()), listed)));
     let client = client.with_metadata(metadata).with_timeout(Duration::from_secs(5));
     let (timeout, names) = client.headers(Duration::from_secs(60)).await?;
     assert_eq!(timeout, "5000000u");

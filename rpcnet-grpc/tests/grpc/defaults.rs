@@ -58,7 +58,7 @@ async fn a_large_token_reaches_a_local_server_and_never_the_wire() -> TestResult
     assert_eq!(setup.client.send("Echo", &headers, message("trace")).await?.text().await?, "true");
 
     let mut metadata = Metadata::new();
-    metadata.insert_within("authorization".into(), token.into(), false, Metadata::LOCAL_BYTES_MAX)?;
+    metadata.insert_header("authorization".into(), token.into(), Metadata::LOCAL_BYTES_MAX)?;
     let remote =
         ShopClient::new(Client::connect(setup.server.local_addr(), ClientConfig::development().build()?).await?);
     let error = remote.with_metadata(metadata).echo("a".into()).await.err().ok_or("it was sent")?;

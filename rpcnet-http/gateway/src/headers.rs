@@ -9,7 +9,7 @@ pub fn to_metadata(headers: Vec<(String, Vec<u8>)>, bytes_max: usize) -> Result<
     let (telemetry, others): (Vec<_>, Vec<_>) = headers.into_iter().partition(|(name, _)| is_telemetry(name));
     for (name, value) in others {
         let value = if name == "authorization" { with_usual_scheme(value) } else { value };
-        metadata.insert_within(name, value.into(), false, bytes_max)?;
+        metadata.insert_header(name, value.into(), bytes_max)?;
     }
     let used: usize = metadata.iter().map(|(name, value)| name.len() + value.len()).sum();
     // The calls of the handler pass telemetry on, so it must also fit into their metadata.
@@ -25,9 +25,8 @@ pub fn to_metadata(headers: Vec<(String, Vec<u8>)>, bytes_max: usize) -> Result<
         let value = if is_long_list { Metadata::members_within(&value, room) } else { value };
         if (1..=room).contains(&value.len()) {
             free = room - value.len();
-            let is_propagated = name.starts_with("trace") || name == "baggage";
             // This fails only if the metadata has too many entries.
-            let _ = metadata.insert_within(name, value.into(), is_propagated, bytes_max);
+            let _ = metadata.insert_header(name, value.into(), bytes_max);
         }
     }
     Ok(metadata)

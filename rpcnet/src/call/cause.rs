@@ -2,7 +2,7 @@
 
 use std::{any::Any, fmt, sync::Arc};
 
-use super::{Context, outcome::TYPED_ERROR_PREFIX};
+use super::{Context, log_text::without_values, outcome::TYPED_ERROR_PREFIX};
 use crate::{ErrorClass, RpcError, wire::printable};
 
 /// The facts about the failure of one call.
@@ -32,18 +32,18 @@ impl Cause {
 
     /// Sets the message of the current handler, if there is one.
     #[cold]
-    pub(crate) fn set_message(message: impl Into<Arc<str>>) {
-        Context::change_current_cause(|cause| cause.message = Some(message.into()));
+    pub(crate) fn set_message(message: &str) {
+        Context::change_current_cause(|cause| cause.message = Some(without_values(message).into()));
     }
 
     /// Sets the message to the chain of an unexpected error. A typed error in it is replaced with its name.
     #[cold]
-    pub(super) fn set_unexpected(chain: &Arc<str>) {
+    pub(super) fn set_unexpected(chain: &str) {
         Context::change_current_cause(|cause| {
             let name = cause.received_error.as_deref().unwrap_or("an error of its type");
             cause.message = Some(match chain.split_once(TYPED_ERROR_PREFIX) {
                 Some((context, _)) => format!("{context}{TYPED_ERROR_PREFIX}{name}").into(),
-                None => Arc::clone(chain),
+                None => chain.into(),
             });
         });
     }
@@ -83,15 +83,15 @@ impl Cause {
 #[cold]
 pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().copied().or_else(|| panic.downcast_ref::<String>().map(String::as_str));
-    printable(text.unwrap_or("a value that is no text"))
+    printable(&without_values(text.unwrap_or("a value that is no text")))
 }
 
-/// Displays an error together with the cause that only its server knows.
+/// Displays an error for a span: without values, and with the cause that only its server knows.
 pub(crate) struct WithCause<'a>(pub(crate) &'a RpcError);
 
 impl fmt::Display for WithCause<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)?;
+        f.write_str(&without_values(self.0))?;
         self.0.handler_cause().map_or(Ok(()), |cause| write!(f, ": {cause}"))
     }
 }

@@ -11,7 +11,7 @@ use tracing::Level;
 
 use self::wrapped::Found;
 pub(super) use self::{lost_source::report_lost_source, wrapped::chain};
-use super::{Context, cause::Cause, error_traits::ClassifiedError};
+use super::{Context, cause::Cause, disclosure::for_caller, error_traits::ClassifiedError, log_text::without_values};
 use crate::{
     ErrorKind, RpcError,
     sys::LogLimit,
@@ -237,38 +237,6 @@ impl<T, E: Into<HandlerError>> OrInternal<T> for Result<T, E> {
     }
 }
 
-/// A server's interceptor that sends callers the texts of errors that otherwise stay in the log.
-///
-/// These are the messages and sources of an `anyhow::Error`, an `io::Error`, an error that was converted to a
-/// [`HandlerError`], and a variant with `#[serde(skip)]`. The server still logs them. A panic's text is never sent.
-///
-/// Such texts may contain paths, queries and personal data, and a caller may pass them on. So use this only if you
-/// trust all callers, including gateways' clients. To select callers, add this value to their calls instead:
-///
-/// ```
-/// use rpcnet::interceptors::{Call, SendErrorTexts};
-///
-/// # fn is_trusted(_: &Call) -> bool { true }
-/// # fn example(config: rpcnet::ServerConfig) {
-/// let builder = rpcnet::Server::builder(config).interceptor(|call: &mut Call| {
-///     if is_trusted(call) {
-///         call.insert_extension(SendErrorTexts);
-///     }
-///     Ok(())
-/// });
-/// # }
-/// ```
-#[derive(Clone, Copy, Debug, Default)]
-#[allow(clippy::exhaustive_structs)]
-pub struct SendErrorTexts;
-
-impl SendErrorTexts {
-    /// Returns whether the caller of the current handler receives all texts.
-    pub(crate) fn is_on() -> bool {
-        Context::current().is_some_and(|context| context.extension::<Self>().is_some())
-    }
-}
-
 /// The text that a caller receives, and the unexpected error that it stands for.
 ///
 /// Serializing the message logs that error. So an error that the handler recovers from is not logged, and one inside
@@ -339,9 +307,9 @@ impl Serialize for ErrorMessage {
         match &self.cause {
             Some(Hidden::Fault(cause)) => report(cause),
             Some(Hidden::Detail(cause)) => report_detail(cause),
-            None => Cause::set_message(printable(&self.text)),
+            None => Cause::set_message(&printable(&self.text)),
         }
-        serializer.serialize_str(if SendErrorTexts::is_on() { self.full_text() } else { &self.text })
+        serializer.serialize_str(for_caller(self.full_text(), &self.text))
     }
 }
 
@@ -381,8 +349,9 @@ impl Error for ErrorMessage {}
 
 /// Makes an unexpected error the cause of the current call, and logs it.
 #[cold]
-pub(super) fn report(cause: &Arc<str>) {
+pub(super) fn report(cause: &str) {
     static LOG: LogLimit = LogLimit::new();
+    let cause = &without_values(cause);
     Cause::set_unexpected(cause);
     let context = Context::current();
     let method = context.as_ref().map_or("a task", Context::method);
@@ -394,8 +363,9 @@ pub(super) fn report(cause: &Arc<str>) {
 
 /// Makes the full text of an expected error the cause of the current call, and logs it.
 #[cold]
-fn report_detail(cause: &Arc<str>) {
+fn report_detail(cause: &str) {
     static LOG: LogLimit = LogLimit::new();
+    let cause = &without_values(cause);
     Cause::set_unexpected(cause);
     if let Some(suppressed) = LOG.next_cause_at(Level::INFO, "error returned", cause) {
         let context = Context::current();

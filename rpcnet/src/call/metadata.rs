@@ -1,10 +1,13 @@
 //! The metadata of requests and responses.
 
+mod propagation;
+
 use std::{fmt, sync::Arc};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use parking_lot::Mutex;
 
+use self::propagation::Reach;
 use crate::{ErrorKind, Executed, RpcError};
 
 /// Names and values that are sent with requests and responses, such as a tenant, a token or a request id.
@@ -15,7 +18,7 @@ use crate::{ErrorKind, Executed, RpcError};
 /// [`CapturedMetadata`].
 ///
 /// A handler's own calls do not send the metadata of its request, so a token for one server does not reach others. The
-/// exceptions are entries that were set by [`Metadata::insert_propagated`], such as the id of a trace.
+/// exceptions are the priority, the trace, and the entries that the server [propagates](Metadata::insert_propagated).
 ///
 /// Names consist of ASCII letters, digits, `-`, `_` and `.`, with at most 64 bytes. As in HTTP, upper and lower case
 /// are the same, and names are sent in lower case. Values are text or bytes. The encoded size is limited to
@@ -63,12 +66,19 @@ pub struct Metadata {
     entries: Option<Arc<Vec<Entry>>>,
 }
 
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, Eq)]
 struct Entry {
     name: Box<str>,
     value: Bytes,
-    /// Whether the handler's own calls also send this entry.
-    is_propagated: bool,
+    reach: Reach,
+}
+
+/// Entries are equal if they are sent in the same way.
+impl PartialEq for Entry {
+    fn eq(&self, other: &Self) -> bool {
+        let [own_mark, other_mark] = [self, other].map(|entry| entry.reach != Reach::Server);
+        (&self.name, &self.value, own_mark) == (&other.name, &other.value, other_mark)
+    }
 }
 
 const PRIORITY: &str = "rpcnet-priority";
@@ -100,21 +110,20 @@ impl Metadata {
     /// Returns [`ErrorKind::Configuration`] and changes nothing if the name is invalid, or if the metadata would exceed
     /// [`Metadata::MAX_BYTES`] or [`Metadata::MAX_ENTRIES`].
     pub fn insert(&mut self, name: impl Into<String>, value: impl Into<Bytes>) -> Result<(), RpcError> {
-        self.insert_entry(name.into(), value.into(), false)
+        self.insert_entry(name.into(), value.into(), Reach::Server)
     }
 
-    /// Sets the value of `name` for the called server and for all servers that its handler calls, directly or
-    /// indirectly.
+    /// Sets the value of `name`, and marks the entry to be passed on. Use it for values that describe the whole
+    /// operation, such as a request id.
     ///
-    /// Use it for values that describe the whole operation, such as a trace id, and never for credentials. A handler
-    /// replaces a propagated value by setting another one for its own call. Propagated entries that do not fit into the
-    /// metadata of a call are not sent.
+    /// | who marks the entry | effect |
+    /// |---|---|
+    /// | a server's [interceptor](crate::interceptors::Interceptor) | the calls of the handler inherit it, unless they set another value |
+    /// | a caller, for `traceparent`, `tracestate` or `baggage` | the same |
+    /// | a caller, for any other name | directors pass it to workers, unless it is a credential such as `authorization`. The calls of a handler inherit it only if its server has [`PropagateMetadata`](crate::interceptors::PropagateMetadata) for the name |
     ///
-    /// The entry `baggage` gets the room that the others leave. It loses whole members, now or when another entry is
-    /// inserted, instead of causing an error.
-    ///
-    /// The caller decides what is propagated, so do not use such values for authorization. A server for untrusted
-    /// clients can remove entries in an [interceptor](crate::interceptors::Interceptor).
+    /// If an inherited entry does not fit into the metadata of a call, that call fails. The trace is left out instead.
+    /// The entry `baggage` gets the room that the others leave, and loses whole members.
     ///
     /// ```
     /// # fn main() -> Result<(), rpcnet::RpcError> {
@@ -130,40 +139,43 @@ impl Metadata {
     ///
     /// Fails like [`Metadata::insert`].
     pub fn insert_propagated(&mut self, name: impl Into<String>, value: impl Into<Bytes>) -> Result<(), RpcError> {
-        self.insert_entry(name.into(), value.into(), true)
+        let name = name.into().to_ascii_lowercase();
+        let reach = Reach::of_marked(&name);
+        self.insert_entry(name, value.into(), reach)
     }
 
-    fn insert_entry(&mut self, name: String, value: Bytes, is_propagated: bool) -> Result<(), RpcError> {
-        let is_from_gateway = self.bytes() > Self::MAX_BYTES;
-        self.insert_within(
-            name,
-            value,
-            is_propagated,
-            if is_from_gateway { Self::LOCAL_BYTES_MAX } else { Self::MAX_BYTES },
-        )
-    }
-
-    /// Inserts an entry if the metadata then has at most `most` bytes. Beyond [`Self::MAX_BYTES`], it cannot be sent.
+    /// Inserts an entry like [`Self::insert_propagated`], but a call should rather lose it than fail.
     #[doc(hidden)]
-    pub fn insert_within(
-        &mut self,
-        mut name: String,
-        value: Bytes,
-        is_propagated: bool,
-        most: usize,
-    ) -> Result<(), RpcError> {
+    pub fn insert_telemetry(&mut self, name: String, value: Bytes) {
+        let _ = self.insert_entry(name, value, Reach::Telemetry);
+    }
+
+    fn insert_entry(&mut self, name: String, value: Bytes, reach: Reach) -> Result<(), RpcError> {
+        let is_from_gateway = self.bytes() > Self::MAX_BYTES;
+        self.insert_up_to(name, value, reach, if is_from_gateway { Self::LOCAL_BYTES_MAX } else { Self::MAX_BYTES })
+    }
+
+    /// Inserts a header of a gateway's request if the metadata then has at most `most` bytes. Beyond
+    /// [`Self::MAX_BYTES`], it cannot be sent. Marks the W3C headers.
+    #[doc(hidden)]
+    pub fn insert_header(&mut self, name: String, value: Bytes, most: usize) -> Result<(), RpcError> {
+        let reach = if Self::is_w3c_header(&name) { Reach::Telemetry } else { Reach::Server };
+        self.insert_up_to(name, value, reach, most)
+    }
+
+    fn insert_up_to(&mut self, mut name: String, value: Bytes, reach: Reach, most: usize) -> Result<(), RpcError> {
         name.make_ascii_lowercase();
         check_name(&name)?;
-        if is_propagated && name == BAGGAGE {
+        if reach.is_inherited() && name == BAGGAGE {
             self.insert_baggage(value, most);
             return Ok(());
         }
         if name == BAGGAGE || !self.is_propagated(BAGGAGE) {
-            return self.insert_whole(name, value, is_propagated, most);
+            return self.insert_whole(name, value, reach, most);
         }
         let mut others = self.clone();
         let baggage = others.remove(BAGGAGE).unwrap_or_default();
-        others.insert_whole(name, value, is_propagated, most)?;
+        others.insert_whole(name, value, reach, most)?;
         others.insert_baggage(baggage, most);
         *self = others;
         Ok(())
@@ -173,7 +185,7 @@ impl Metadata {
     fn insert_baggage(&mut self, list: Bytes, most: usize) {
         self.remove(BAGGAGE);
         // A gateway's metadata can be larger than a request's, but the handler's calls send its propagated entries.
-        let propagated = self.entries().iter().filter(|entry| entry.is_propagated);
+        let propagated = self.entries().iter().filter(|entry| entry.reach.is_inherited());
         let propagated_bytes: usize = propagated.map(|entry| entry_bytes(&entry.name, &entry.value)).sum();
         let free = most.saturating_sub(self.bytes()).min(Self::MAX_BYTES.saturating_sub(propagated_bytes));
         let room = free.saturating_sub(entry_bytes(BAGGAGE, &[]));
@@ -181,7 +193,7 @@ impl Metadata {
         let list = if is_whole { list } else { Self::members_within(&list, room).into() };
         if is_whole || !list.is_empty() {
             // This fails only if there is no room for another entry.
-            let _ = self.insert_whole(BAGGAGE.to_owned(), list, true, most);
+            let _ = self.insert_whole(BAGGAGE.to_owned(), list, Reach::Telemetry, most);
         }
     }
 
@@ -199,7 +211,7 @@ impl Metadata {
         kept
     }
 
-    fn insert_whole(&mut self, name: String, value: Bytes, is_propagated: bool, most: usize) -> Result<(), RpcError> {
+    fn insert_whole(&mut self, name: String, value: Bytes, reach: Reach, most: usize) -> Result<(), RpcError> {
         let before = self.get(&name).map_or(0, |value| entry_bytes(&name, value));
         let bytes = self.bytes() - before + entry_bytes(&name, &value);
         if bytes > most {
@@ -213,8 +225,8 @@ impl Metadata {
         }
         let entries = Arc::make_mut(self.entries.get_or_insert_default());
         match entries.binary_search_by(|entry| (*entry.name).cmp(&name)) {
-            Ok(at) => (entries[at].value, entries[at].is_propagated) = (value, is_propagated),
-            Err(at) => entries.insert(at, Entry { name: name.into(), value, is_propagated }),
+            Ok(at) => (entries[at].value, entries[at].reach) = (value, reach),
+            Err(at) => entries.insert(at, Entry { name: name.into(), value, reach }),
         }
         Ok(())
     }
@@ -224,19 +236,13 @@ impl Metadata {
     /// Of the calls that wait for a [slot](crate::ServerBuilder::slots), those with a higher priority go first. The
     /// calls of a handler have the priority of its own call, unless they set one. It is the entry `rpcnet-priority`.
     pub fn from_priority(priority: i8) -> Self {
-        let entry = Entry { name: PRIORITY.into(), value: priority.to_string().into(), is_propagated: false };
+        let entry = Entry { name: PRIORITY.into(), value: priority.to_string().into(), reach: Reach::Server };
         Self { entries: Some(Arc::new(vec![entry])) }
     }
 
     /// Returns the [priority](Self::from_priority), or `None` if there is no valid one.
     pub fn priority(&self) -> Option<i8> {
         self.text(PRIORITY)?.trim().parse().ok()
-    }
-
-    /// Returns metadata with only the entry of the priority, if there is one.
-    pub(crate) fn priority_entry(&self) -> Option<Self> {
-        let entry = self.entries()[self.find(PRIORITY)?].clone();
-        Some(Self { entries: Some(Arc::new(vec![entry])) })
     }
 
     /// Returns the value of `name`.
@@ -250,9 +256,10 @@ impl Metadata {
         std::str::from_utf8(self.get(name)?).ok()
     }
 
-    /// Returns whether `name` was set by [`Metadata::insert_propagated`].
+    /// Returns whether `name` is [propagated](Metadata::insert_propagated). In a handler, this tells whether its calls
+    /// inherit the entry.
     pub fn is_propagated(&self, name: &str) -> bool {
-        self.find(name).is_some_and(|at| self.entries()[at].is_propagated)
+        self.find(name).is_some_and(|at| self.entries()[at].reach.is_inherited())
     }
 
     /// Removes the value of `name` and returns it.
@@ -294,35 +301,19 @@ impl Metadata {
         Self { entries: Some(Arc::new(entries)) }
     }
 
-    /// Adds the propagated entries of the calling handler's metadata. The values of `self` take precedence,
-    /// except that its baggage gets only the room that the others leave.
-    ///
-    /// Omits entries that would exceed the limits, because a client could otherwise make the handler's calls fail.
-    pub(crate) fn with_propagated(mut self, handler: &Self) -> Self {
-        if self.is_empty() && handler.entries().iter().all(|entry| entry.is_propagated) {
-            return handler.clone();
-        }
-        for Entry { name, value, .. } in handler.entries().iter().filter(|entry| entry.is_propagated) {
-            if self.get(name).is_none() {
-                let _ = self.insert_propagated(&**name, value.clone());
-            }
-        }
-        self
-    }
-
     /// Encodes the metadata as the value of a field in a frame header. Returns an empty value for empty metadata.
     #[inline]
     pub(crate) fn encode(&self) -> Bytes {
         if self.is_empty() { Bytes::new() } else { self.encode_entries() }
     }
 
-    /// Encodes the metadata of a request. Fails for metadata of a gateway that exceeds the limit of the protocol.
+    /// Encodes the metadata of a request. Fails if merged, inherited or a gateway's entries exceed the limits.
     #[inline]
     pub(crate) fn encode_request(&self) -> Result<Bytes, RpcError> {
         match self.encode() {
             field if field.len() <= Self::MAX_BYTES && self.len() <= Self::MAX_ENTRIES => Ok(field),
             _ => Err(refused(format!(
-                "the metadata exceeds {} bytes or {} entries: send only some entries",
+                "the metadata exceeds {} bytes or {} entries, with any inherited ones: send only some entries",
                 Self::MAX_BYTES,
                 Self::MAX_ENTRIES
             ))),
@@ -331,9 +322,9 @@ impl Metadata {
 
     fn encode_entries(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(self.bytes());
-        for Entry { name, value, is_propagated } in self.entries() {
+        for Entry { name, value, reach } in self.entries() {
             // `insert` and `decode` have checked the lengths.
-            out.put_u8(name.len() as u8 | if *is_propagated { PROPAGATED } else { 0 });
+            out.put_u8(name.len() as u8 | if *reach == Reach::Server { 0 } else { PROPAGATED });
             out.put_slice(name.as_bytes());
             out.put_u16_le(value.len() as u16);
             out.put_slice(value);
@@ -358,7 +349,8 @@ impl Metadata {
             let length = usize::from(field.try_get_u16_le().ok()?);
             // The value is copied, so that the entry does not keep the whole packet buffer in memory.
             let value = Bytes::copy_from_slice(field.split_off(..length)?);
-            entries.push(Entry { name: name.into(), value, is_propagated: first & PROPAGATED != 0 });
+            let reach = if first & PROPAGATED == 0 { Reach::Server } else { Reach::of_marked(name) };
+            entries.push(Entry { name: name.into(), value, reach });
         }
         Some(Self { entries: (!entries.is_empty()).then(|| Arc::new(entries)) })
     }
@@ -579,13 +571,14 @@ mod tests {
     }
 
     #[test]
-    fn own_entries_are_kept_when_propagated_ones_exceed_the_limit() {
+    fn request_fails_when_propagated_entries_exceed_the_limit() {
         let mut handler = Metadata::new();
         for number in 0..Metadata::MAX_ENTRIES {
             handler.insert_propagated(format!("entry-{number}"), "").expect("fits");
         }
         let sent = metadata(&[("token", "secret")]).with_propagated(&handler);
-        assert_eq!((sent.text("token"), sent.len()), (Some("secret"), Metadata::MAX_ENTRIES));
+        assert_eq!((sent.text("token"), sent.len()), (Some("secret"), Metadata::MAX_ENTRIES + 1));
+        assert!(sent.encode_request().is_err());
     }
 
     #[test]

@@ -28,12 +28,14 @@ mod credentials;
 mod credit;
 mod debug;
 mod decoded;
+mod disclosure;
 mod error_name;
 mod error_traits;
 mod extensions;
 mod handler_error;
 pub mod interceptors;
 mod lifecycle;
+mod log_text;
 mod message_counts;
 mod metadata;
 mod method;
@@ -71,9 +73,11 @@ pub(crate) mod reflection {
 
 pub use context::{Context, ScopedFuture};
 pub use credentials::{Credentials, HttpRequest};
+pub use disclosure::SendErrorTexts;
 pub use error_traits::{ClassifiedError, Implemented, NotImplemented, RegisterErrors, register as register_error};
-pub use handler_error::{ErrorMessage, HandlerError, OrInternal, SendErrorTexts};
+pub use handler_error::{ErrorMessage, HandlerError, OrInternal};
 pub use lifecycle::NotReady;
+pub use log_text::without_values;
 pub use metadata::{CapturedMetadata, Metadata};
 pub use method::{Method, MethodKind, ServiceDescriptor};
 pub use outcome::{CallError, CallResult, MethodResult};
@@ -111,6 +115,7 @@ pub(crate) use debug::debug_fields;
 #[cfg(feature = "json")]
 pub(crate) use decoded::depth_max;
 pub(crate) use decoded::{ClientMemory, DecodingWait, ReservedMemory, decode_counted};
+pub(crate) use disclosure::{for_caller, late_failure, time_report_for_caller, without_names};
 pub(crate) use extensions::ConnectionData;
 pub(crate) use extensions::Extensions;
 pub(crate) use handler_error::io_error;

@@ -3,8 +3,10 @@
 use bytes::{Bytes, BytesMut};
 
 use super::{
-    Context, Metadata, error_traits,
-    handler_error::{chain, report, report_lost_source},
+    Context, Metadata,
+    disclosure::unexpected_failure,
+    error_traits,
+    handler_error::{chain, report_lost_source},
 };
 use crate::{
     RpcError,
@@ -120,8 +122,12 @@ impl Reply {
     pub(crate) fn not_encoded(failure: &RpcError, handler_error: Option<String>) -> Self {
         let reason = chain(failure);
         let cause = handler_error.map_or_else(|| reason.clone(), |error| format!("{error} ({reason})"));
-        report(&cause.as_str().into());
-        Self::status(Status::Internal, if super::SendErrorTexts::is_on() { cause } else { failure.to_string() })
+        // The caller can avoid this cause, by not using JSON.
+        #[cfg(feature = "json")]
+        if reason.contains(wire::NOT_REPRESENTABLE) {
+            return unexpected_failure(Status::Internal, &cause, wire::NOT_REPRESENTABLE);
+        }
+        unexpected_failure(Status::Internal, &cause, "cannot encode the result")
     }
 
     /// Adds the metadata that the current handler has set.

@@ -17,6 +17,7 @@ use rpcnet_schema::{
     trace::{Completed, Outline},
 };
 
+use super::log_text::add_declared_names;
 use crate::{call::method_id, wire::SchemaVersion};
 
 /// Provides the schema of a service. Generated code implements this trait for the table of methods.
@@ -84,6 +85,7 @@ impl Schema {
             // Describing a type calls its `Deserialize` implementation with unusual values, for which it may panic.
             let outline = panic::catch_unwind(self.describe).ok()?;
             let compared = outline.traced.for_peers();
+            add_declared_names(declared_names(&compared));
             Some(Traced { version: version(&compared), compared, outline })
         });
         described.as_ref()
@@ -165,6 +167,17 @@ impl fmt::Debug for Schema {
 pub(crate) fn version(description: &ServiceDescription) -> SchemaVersion {
     let fingerprint = method_id(&format!("{:#}", description.without_documentation()));
     SchemaVersion { service: method_id(&description.name), fingerprint }
+}
+
+/// Returns the names of all arguments, fields and variants.
+fn declared_names(service: &ServiceDescription) -> impl Iterator<Item = &str> {
+    let variants = service.types.values().flat_map(|definition| match definition {
+        rpcnet_schema::TypeDefinition::Enum { variants, .. } => &variants[..],
+        _ => &[],
+    });
+    let fields = service.types.values().flat_map(|definition| definition.data()).flat_map(|data| data.named());
+    let fields = fields.chain(service.methods.iter().flat_map(|method| &method.arguments));
+    fields.map(|field| field.name.as_str()).chain(variants.map(|variant| variant.name.as_str()))
 }
 
 /// The maximum number of versions whose differences are logged.

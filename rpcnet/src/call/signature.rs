@@ -265,7 +265,7 @@ fn typed_error<E: Payload + 'static>(error: RpcError, limits: ResponseLimits, re
 #[inline(never)]
 fn error_reply<E: Payload + 'static>(error: E, encoding: Encoding) -> Reply {
     // Encoding a `HandlerError` replaces this with its message.
-    Cause::set_message(describe(&error));
+    Cause::set_message(&describe(&error));
     Reply::encode_error(&error, encoding)
 }
 

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use crate::{
     CallError, ErrorKind, Executed, HandlerError, ResponseStream, RpcError,
-    call::{Context, Detected, NoError, SendErrorTexts, debug_fields, io_error},
+    call::{Context, Detected, NoError, debug_fields, for_caller, io_error, without_values},
     sys::LogLimit,
 };
 
@@ -178,11 +178,11 @@ impl FromRpcError for io::Error {
 impl FromRpcError for String {
     fn from_rpc_error(error: RpcError) -> Self {
         // A handler may return this text to its own caller, which must not learn of other servers.
-        if Context::current().is_none() || SendErrorTexts::is_on() {
+        if Context::current().is_none() {
             return error.to_string();
         }
         log(&error);
-        "a call of the handler failed: see the log of the server".to_owned()
+        for_caller(error.to_string(), "a call of the handler failed: see the log of the server".to_owned())
     }
 }
 
@@ -209,6 +209,6 @@ fn log(error: &RpcError) {
     static LOG: LogLimit = LogLimit::new();
     const EVENT: &str = "call failed";
     if let Some(suppressed) = LOG.next_cause(EVENT, error.method().unwrap_or_default()) {
-        tracing::warn!(suppressed, "{EVENT}: {error}");
+        tracing::warn!(suppressed, "{EVENT}: {}", without_values(error));
     }
 }

@@ -225,7 +225,7 @@ impl Resumer {
             });
         }
         let pause = self.backoff.next(Duration::ZERO, random()).idle;
-        tracing::debug!(method = &*self.method, reason = %error, ?pause, "resuming a stream");
+        tracing::debug!(method = &*self.method, reason = %crate::call::without_values(&error), ?pause, "resuming a stream");
         self.start(stream, request, pause);
         Ok(())
     }

@@ -17,7 +17,7 @@ use futures::Stream;
 
 use crate::{
     ErrorKind, Method, RpcError, Service, Streaming,
-    call::{EncodedCall, Reply, SendItems, intercept, panic_text},
+    call::{EncodedCall, Reply, SendItems, intercept, late_failure, panic_text},
     interceptors::Interceptor,
     wire::{Encoding, SentLists, Status, copy_if_small},
 };
@@ -134,7 +134,7 @@ fn raw_reply(result: Result<Bytes, RpcError>) -> Reply {
         Err(error) if error.kind() == ErrorKind::Application => {
             Reply::status(Status::Application(error.class()), error.into_body())
         }
-        Err(error) => Reply::status(error.status_after_start(), error.to_string()),
+        Err(error) => late_failure(&error),
     }
 }
 

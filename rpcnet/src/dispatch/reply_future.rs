@@ -432,7 +432,7 @@ impl ReplyFuture {
         if self.stream.as_ref().is_some_and(|stream| stream.is_superseded()) {
             return Reply::status(Status::Stopped, SUPERSEDED);
         }
-        let queued = || self.name_cap(self.route.report_queued(self.queued_at.elapsed(), self.waits_for_slot()));
+        let queued = || self.for_caller(self.route.report_queued(self.queued_at.elapsed(), self.waits_for_slot()));
         Reply::status(status, if status == Status::Expired { queued() } else { String::new() })
     }
 
@@ -441,11 +441,12 @@ impl ReplyFuture {
         let Some(Polls { first_at: started_at, .. }) = self.polls else { return self.refuse(Status::Expired) };
         let queued = started_at - self.queued_at;
         let report = call::report_time_spent(queued, started_at, || self.drop_handler());
-        Reply::status(Status::DeadlineExceeded, self.name_cap(report))
+        Reply::status(Status::DeadlineExceeded, self.for_caller(report))
     }
 
-    /// Adds the setting that has ended the call to the report on its time, unless the caller's deadline has.
-    fn name_cap(&self, report: String) -> String {
+    /// Completes the report on the call's time with the setting that has ended it, unless the caller's deadline has.
+    fn for_caller(&self, report: String) -> String {
+        let report = call::time_report_for_caller(&self.context, report);
         if self.is_capped { format!("{report}; the server's `with_max_unary_timeout` permits no more") } else { report }
     }
 

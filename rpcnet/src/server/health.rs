@@ -17,7 +17,8 @@ pub trait Health {
     #[rpc(idempotent, timeout = "5s")]
     async fn server_info(&self) -> Result<ServerInfo, NotRunning>;
 
-    /// Checks whether the server is ready for calls. If it is not, the error names the components that are not ready.
+    /// Checks whether the server is ready for calls. The error names the failed checks only if the server has
+    /// the interceptor `SendErrorTexts`.
     #[rpc(idempotent, timeout = "5s")]
     async fn ready(&self) -> Result<ReadinessReport, NotReady>;
 }

@@ -5,6 +5,8 @@ use std::time::Duration;
 use rpcnet::{Channel, InProcess, prelude::*, stream};
 use tokio::sync::mpsc;
 
+use rpcnet::interceptors::SendErrorTexts;
+
 use crate::common::{
     self, Event, Probe, ProbeClient, ProbeError, ProbeServer, development, network, probe, rpc, serve,
 };
@@ -167,15 +169,13 @@ impl<C: Channel> Stock for Next<ProbeClient<C>> {
 }
 
 #[test]
-fn the_error_names_the_slow_server_behind_two_others() {
+fn the_error_names_the_slow_server_behind_two_others_only_for_trusted_callers() {
     network::run(async {
         let (_probe, _observer, probe) = serve(development()).await;
-        let config = || development().build().expect("a valid configuration");
-        let stock =
-            Server::builder(config()).service(StockServer::new(Next(probe))).start().await.expect("a free port");
+        let trusting = || Server::builder(development().build().expect("valid")).interceptor(SendErrorTexts);
+        let stock = trusting().service(StockServer::new(Next(probe))).start().await.expect("a free port");
         let stock_client = StockClient::new(common::raw_client(&stock).await);
-        let shop =
-            Server::builder(config()).service(ShopServer::new(Next(stock_client))).start().await.expect("a port");
+        let shop = trusting().service(ShopServer::new(Next(stock_client.clone()))).start().await.expect("a port");
         let client = ShopClient::new(common::raw_client(&shop).await);
 
         let is_reported = |text: &str| {
@@ -183,6 +183,12 @@ fn the_error_names_the_slow_server_behind_two_others() {
             waits == ["Shop.order:", "Stock.reserve", "Probe.wait"] && text.ends_with(" s in the handler)))")
         };
         expect_report(client.with_timeout(2 * SOON).order().await, is_reported);
+
+        let shop = Server::builder(development().build().expect("valid")).service(ShopServer::new(Next(stock_client)));
+        let shop = shop.start().await.expect("a port");
+        let client = ShopClient::new(common::raw_client(&shop).await);
+        let has_no_name = |text: &str| text.ends_with(" s of it waiting for another call)");
+        expect_report(client.with_timeout(2 * SOON).order().await, has_no_name);
     });
 }
 
@@ -216,8 +222,12 @@ fn deadline_error_tells_which_streaming_call_the_handler_waited_for() {
     network::run(async {
         let (_probe, _observer, probe) = serve(development()).await;
         let config = development().build().expect("a valid configuration");
-        let totals =
-            Server::builder(config).service(TotalsServer::new(Next(probe))).start().await.expect("a free port");
+        let totals = Server::builder(config)
+            .interceptor(SendErrorTexts)
+            .service(TotalsServer::new(Next(probe)))
+            .start()
+            .await
+            .expect("a free port");
         let client = TotalsClient::new(common::raw_client(&totals).await).with_timeout(2 * SOON);
         let names = |method: &'static str| {
             move |text: &str| text.contains(&format!(" waiting for {method} ")) && text.ends_with(" s in the handler))")

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rpcnet::{ErrorKind, ShutdownOutcome};
+use rpcnet::{ErrorKind, RpcError, Server, ShutdownOutcome};
 use tokio::{sync::mpsc, time::timeout};
 
 use crate::common::{self, Event, development, rpc, serve};
@@ -86,6 +86,17 @@ async fn stop_hooks_of_a_dropped_server_run_after_its_connections_are_closed() {
     drop(server);
     assert_eq!(timeout(PATIENT, heard.recv()).await, Ok(Some((0, Ok(())))));
     call.await.expect("no panic").expect_err("the connection was closed");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn health_service_names_failing_checks_only_for_trusted_callers() -> Result<(), RpcError> {
+    for texts in [None, Some(rpcnet::interceptors::SendErrorTexts)] {
+        let server = Server::builder(development().build()?).interceptor(texts).health("1.0").start().await?;
+        server.add_readiness_check("database", || Err("no connection".to_owned()));
+        let error = rpcnet::health::HealthClient::new(server.channel()).ready().await.expect_err("a check fails");
+        assert_eq!(error.to_string().contains("database: no connection"), texts.is_some(), "{error}");
+    }
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -2,7 +2,12 @@
 
 use std::time::Duration;
 
-use rpcnet::{CapturedMetadata, Metadata, Service, interceptors::Call, prelude::*, stream};
+use rpcnet::{
+    CapturedMetadata, Metadata, Service,
+    interceptors::{Call, PropagateMetadata},
+    prelude::*,
+    stream,
+};
 
 use crate::common::{self, development};
 
@@ -85,8 +90,13 @@ impl Relay for MyRelay {
 }
 
 async fn relay() -> (Server, RelayClient) {
+    relay_passing_on(&["tenant"]).await
+}
+
+async fn relay_passing_on(names: &[&str]) -> (Server, RelayClient) {
     let handler = std::sync::Arc::new(MyRelay { next: tokio::sync::OnceCell::new() });
     let server = Server::builder(development().build().expect("valid"))
+        .interceptor(PropagateMetadata::new(names.iter().copied()))
         .service(RelayServer::from_arc(std::sync::Arc::clone(&handler)))
         .start()
         .await
@@ -104,13 +114,23 @@ fn blue() -> Metadata {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metadata_is_not_propagated_by_default() {
+    let (_server, client) = relay_passing_on(&[]).await;
+    let mut unmarked = Metadata::new();
+    unmarked.insert("tenant", "blue").expect("a good name");
+    for metadata in [unmarked, blue()] {
+        let client = client.with_metadata(metadata);
+        assert_eq!(client.tenant(0).await.expect("answered").as_deref(), Some("blue"));
+        assert_eq!(client.tenant(1).await.expect("answered"), None);
+        assert_eq!(client.tenant_apart(false).await.expect("answered"), None);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn listed_name_is_propagated_without_a_mark() {
     let (_server, client) = relay().await;
-    let mut metadata = Metadata::new();
-    metadata.insert("tenant", "blue").expect("a good name");
-    let client = client.with_metadata(metadata);
-    assert_eq!(client.tenant(0).await.expect("answered").as_deref(), Some("blue"));
-    assert_eq!(client.tenant(1).await.expect("answered"), None);
-    assert_eq!(client.tenant_apart(false).await.expect("answered"), None);
+    let mut unmarked = Metadata::new();
+    unmarked.insert("Tenant", "blue").expect("a good name");
+    assert_eq!(client.with_metadata(unmarked).tenant(2).await.expect("answered").as_deref(), Some("blue"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

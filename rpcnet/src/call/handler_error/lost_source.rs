@@ -14,7 +14,7 @@ pub(in crate::call) fn report_lost_source<E: Payload + 'static>(error: &E, decod
     if decode().is_some_and(|copy| texts(error_traits::source(&copy)) == texts(Some(source))) {
         return;
     }
-    let cause = format!("{}: {}", describe(error), chain(source)).into();
+    let cause = format!("{}: {}", describe(error), chain(source));
     if error_traits::class(error).is_none_or(ErrorClass::is_server_fault) {
         report(&cause);
     } else {

@@ -78,6 +78,10 @@ impl Call {
     /// }
     /// ```
     pub fn insert_extension<T: Any + Send + Sync>(&mut self, value: T) {
+        // The report on an expired call is made outside of the interceptors, where the extensions are gone.
+        if let Some(context) = self.context.as_ref().filter(|_| <dyn Any>::is::<super::SendErrorTexts>(&value)) {
+            context.set_sends_error_texts();
+        }
         let mut extensions = self.extensions().cloned().unwrap_or_default();
         extensions.insert(value);
         self.extensions = Some(Box::new(extensions));

@@ -84,6 +84,7 @@ mod error_texts;
 mod faults;
 mod interception;
 mod observe;
+mod propagate_metadata;
 mod rate_limit;
 mod request_log;
 mod success;
@@ -105,6 +106,7 @@ pub(crate) use interception::Interception;
 #[cfg(feature = "metrics")]
 pub(crate) use observe::CallTimer;
 pub use observe::{CallEnd, ObserveCalls};
+pub use propagate_metadata::PropagateMetadata;
 pub use rate_limit::RateLimit;
 pub use request_log::RequestLog;
 pub use success::Success;

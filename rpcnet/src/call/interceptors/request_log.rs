@@ -1,14 +1,15 @@
 //! Logs every call.
 
 use super::{Call, CallEnd, Interceptor, Next, ObserveCalls, Success};
-use crate::{Context, ErrorClass, ErrorKind, MethodKind, RpcError};
+use crate::{Context, ErrorClass, ErrorKind, MethodKind, RpcError, call::without_values};
 
 /// Logs the end of every call with `tracing`, with the target `rpcnet::requests`.
 ///
 /// Successful calls, cancelled calls and errors of the application are logged at the level `info`. Other failures, and
 /// errors whose [class](crate::ErrorClass) blames the server, are logged at the level `warn`. For calls with streams,
 /// the numbers of messages are included. On a server, the field `cause` tells [why a handler has
-/// failed](RpcError::handler_cause).
+/// failed](RpcError::handler_cause). Of a value that cannot be decoded, the line has the path and the kind of the
+/// mistake, but not the value.
 ///
 /// ```
 /// # fn example(config: rpcnet::ServerConfig) {
@@ -52,7 +53,9 @@ fn log(end: &CallEnd<'_>, user: Option<&str>) {
             let class = error.class().map(ErrorClass::as_str);
             let cause = error.handler_cause();
             let is_fault = error.class().is_some_and(ErrorClass::is_server_fault);
-            if matches!(error.kind(), ErrorKind::Application | ErrorKind::Cancelled) && !is_fault {
+            let is_expected = matches!(error.kind(), ErrorKind::Application | ErrorKind::Cancelled) && !is_fault;
+            let error = without_values(error);
+            if is_expected {
                 tracing::info!(target: TARGET, method, peer, user, ?duration, sent, received, class, %error, cause, "call failed");
             } else {
                 tracing::warn!(target: TARGET, method, peer, user, ?duration, sent, received, class, %error, cause, "call failed");

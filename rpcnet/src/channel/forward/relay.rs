@@ -213,8 +213,7 @@ impl Relay {
         let user = context.as_ref().and_then(|context| context.login()?.id.clone());
         CallSettings {
             timeout: time_left.map(|left| left - DEADLINE_MARGIN_MAX.min(left / DEADLINE_MARGIN_DIVISOR)),
-            // The call may also wait behind the channel: in a further director, or at the worker.
-            metadata: context.and_then(|context| context.metadata().priority_entry()),
+            metadata: context.map(|context| context.metadata().for_worker()),
             response_metadata: Some(self.response_metadata.clone()),
             forwarding: Some(Forwarding { user, requests: streams.map(|streams| Arc::clone(&streams.requests)) }),
         }

@@ -67,7 +67,7 @@ pub(crate) fn convert(message: &[u8], limits: ResponseLimits, out: &mut Vec<u8>)
     // `Value` decodes infinity, NaN and `Some(None)` as null.
     let IsRepresentable(is_representable) = super::decode_limited(message, limits)?;
     if !is_representable {
-        let message = "JSON cannot represent the value that an interceptor has returned";
+        let message = format!("cannot encode the value that an interceptor has returned: {NOT_REPRESENTABLE}");
         return Err(RpcError::new(ErrorKind::Serialization, Executed::Maybe, message));
     }
     encode(&value, out)

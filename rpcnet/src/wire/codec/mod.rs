@@ -123,10 +123,10 @@ fn decode_within<T: DeserializeOwned>(
 pub(crate) fn item_decoder<T: Payload>(encoding: Encoding) -> DecodeItem<T> {
     match encoding {
         Encoding::MessagePack | Encoding::Rows => {
-            |message, lists, memory| decode_within((&**message).into(), lists, memory).map_err(undecodable_item::<T>)
+            |message, lists, memory| decode_within((&**message).into(), lists, memory).map_err(undecodable_item)
         }
         #[cfg(feature = "json")]
-        Encoding::Json => |message, _, memory| json::decode_item(message, memory).map_err(undecodable_item::<T>),
+        Encoding::Json => |message, _, memory| json::decode_item(message, memory).map_err(undecodable_item),
     }
 }
 
@@ -156,10 +156,14 @@ fn decoding_error(type_name: &str, error: impl Undecodable) -> RpcError {
 }
 
 #[cold]
-fn undecodable_item<T>(error: impl Undecodable) -> RpcError {
+fn undecodable_item(error: impl Undecodable) -> RpcError {
     match error.invalid_argument() {
         Some(invalid) => RpcError::of_invalid_argument(invalid).with_executed(Executed::Yes),
-        None => undecodable::<T>(error),
+        // The caller may receive this text, so it does not name the type.
+        None => {
+            let message = format!("cannot decode an item of the requests: {error}{}", error.advice());
+            RpcError::new(ErrorKind::Serialization, Executed::Yes, message)
+        }
     }
 }
 

@@ -146,6 +146,8 @@ struct Inner {
     is_abandoned: bool,
     /// Whether the error has ended a handler's stream of requests, and so describes what its caller has sent.
     is_of_requests: bool,
+    /// Whether the message has the address of a server that could not be reached.
+    has_target: bool,
     /// Whether the message of a missed deadline already describes how the call spent its time.
     explained: bool,
     /// The response that the error was created from. Set only while [interceptors](crate::interceptors) handle the
@@ -263,8 +265,7 @@ impl RpcError {
 
     /// Returns the status for this error of a handler or an interceptor, if the handler has started.
     pub(crate) fn status_after_start(&self) -> Status {
-        // An error with a method comes from another call, so it is no refusal of this one.
-        let refusal = LATE_REFUSALS.iter().find(|(kind, _)| *kind == self.kind() && self.method().is_none());
+        let refusal = LATE_REFUSALS.iter().find(|(kind, _)| *kind == self.kind() && !self.is_of_another_server());
         refusal.map_or(Status::Internal, |(_, status)| Status::RefusedLate(status.byte()))
     }
 
@@ -324,6 +325,7 @@ impl RpcError {
                 is_behind_director: false,
                 is_abandoned: false,
                 is_of_requests: false,
+                has_target: false,
                 explained: false,
                 response: None,
                 ended_by: EndedBy::default(),
@@ -474,6 +476,7 @@ impl RpcError {
     /// Prepends `target` to the message.
     pub(crate) fn at(mut self, target: impl fmt::Display) -> Self {
         self.inner.message = format!("{target}: {}", self.inner.message).into();
+        self.inner.has_target = true;
         self
     }
 
@@ -652,6 +655,21 @@ pub(crate) fn executed_by(status: Status) -> Executed {
 }
 
 impl RpcError {
+    /// Returns whether the error is that of a call or a connection, and so no refusal that this server has made.
+    pub(crate) fn is_of_another_server(&self) -> bool {
+        self.method().is_some() || self.inner.has_target
+    }
+
+    /// Returns the text of a refusal for the client of a gateway, who must not learn of workers and addresses.
+    #[doc(hidden)]
+    pub fn refusal_text(&self) -> String {
+        match &self.inner.source {
+            _ if self.inner.has_target => "the server has refused the connection of the gateway".to_owned(),
+            Some(source) => format!("{}: {source}", self.message()),
+            None => self.message().to_owned(),
+        }
+    }
+
     /// Returns the message without the method, the worker and the source.
     #[doc(hidden)]
     pub fn message(&self) -> &str {

@@ -1,10 +1,12 @@
 //! The metadata of requests and responses.
 
+use rpcnet::InProcess;
+
 use super::context;
 use crate::{
     callers::{Fields, Request},
     rig::Rig,
-    service::Fault,
+    service::{Fault, Handler, WordsClient, WordsServer},
 };
 
 const TRACE: &str = "00-0123456789abcdef0123456789abcdef-0123456789abcdef-01";
@@ -47,8 +49,28 @@ pub(super) async fn credentials_reach_only_the_first_server(rig: &Rig) {
     let expected = if rig.column.has_director() { "missing" } else { "Bearer secret" };
     for kind in rig.kinds() {
         let mut request = Request::new(kind, &["authorization"]);
-        request.metadata.insert("authorization", "Bearer secret").expect("a valid entry");
+        request.metadata.insert_propagated("authorization", "Bearer secret").expect("a valid entry");
         rig.send(request).await.assert_answers(&[expected]);
+    }
+}
+
+pub(super) async fn caller_cannot_add_to_the_calls_of_a_handler(rig: &Rig) {
+    rig.handler.answer_with(async |name| {
+        let back_end = Handler::default();
+        back_end.answer_with(look_up);
+        Ok(WordsClient::new(InProcess::new(WordsServer::new(back_end)))
+            .unary(vec![name])
+            .await
+            .expect("an answer")
+            .words
+            .concat())
+    });
+    for kind in rig.kinds() {
+        let mut request = Request::new(kind, &["traceparent", "tenant", "trace-user", "authorization"]);
+        for name in request.words.clone() {
+            request.metadata.insert_propagated(name, TRACE).expect("a valid entry");
+        }
+        rig.send(request).await.assert_answers(&[TRACE, "missing", "missing", "missing"]);
     }
 }
 

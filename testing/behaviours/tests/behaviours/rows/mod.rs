@@ -53,6 +53,7 @@ pub(crate) fn table() -> Vec<Row> {
         row!(metadata::trace_reaches_the_handler),
         row!(metadata::baggage_reaches_the_handler),
         row!(metadata::credentials_reach_only_the_first_server),
+        row!(metadata::caller_cannot_add_to_the_calls_of_a_handler),
         row!(metadata::response_metadata_reaches_the_caller),
         row!(metadata::trailers_follow_a_stream),
         row!(metadata::trailers_follow_a_failed_stream),
