@@ -141,7 +141,8 @@ async def test_markers_stay_on_their_side(
 @pytest.mark.parametrize(
     ("refusal", "logged"),
     [
-        (f"invalid argument `a.b`: {SECRET}", "invalid argument `a.b`: the value was refused"),
+        (f"invalid argument `a.{SECRET}`: {SECRET}", "invalid argument `a.*`: the value was refused"),
+        (f"cannot decode the arguments: `a.{SECRET}`: invalid type: {SECRET}", "(`a.*`: invalid type)"),
         (f"invalid argument `a`: unknown variant `{SECRET}`", "invalid argument `a`: unknown variant"),
         (f"cannot decode the arguments: unknown field `{SECRET}`", "(unknown field)"),
         (SECRET, "(the value was refused)"),

@@ -14,7 +14,7 @@ _BUDGET_FULL = b"memory budget full: see `with_memory_budget`"
 _INVALID_ARGUMENT = re.compile("invalid argument `([^`]+)`: (.*)")
 # The kinds of mistakes, in serde's words. The text after them can quote the value.
 _MISTAKE = re.compile(r"invalid (type|value|length)|unknown (variant|field|argument)|(missing|duplicate) field `\w+`")
-_PATH = re.compile("cannot decode the arguments: (`[^`]+`: )")
+_PATH = re.compile("cannot decode the arguments: `([^`]+)`: ")
 # The decoders of the Python and TypeScript packages describe another shape without its values.
 _OTHER_SHAPE = re.compile("cannot decode (a message: .*|for .*; check that both sides have compatible versions)")
 REFUSED = "the value was refused"
@@ -205,7 +205,7 @@ def from_status(status: int, detail: bytes = b"", forwarded: bytes = b"") -> Rpc
     text = printable(detail[:_TEXT_MAX].decode(errors="replace"))
     if status == Status.MALFORMED and (parts := _INVALID_ARGUMENT.fullmatch(text)):
         error = RpcError(kind, Executed.NO, text, InvalidArgument(parts[1], parts[2]))
-        error._without_values = str(InvalidArgument(parts[1], _mistake(parts[2])))
+        error._without_values = str(InvalidArgument(_without_keys(parts[1]), _mistake(parts[2])))
         return error
     flags = forwarded[0] if forwarded else 0
     executed = Executed.MAYBE if flags & _UNCERTAIN else _executed(status)
@@ -216,8 +216,15 @@ def from_status(status: int, detail: bytes = b"", forwarded: bytes = b"") -> Rpc
     error._is_internal = True
     if status == Status.MALFORMED and text and not _OTHER_SHAPE.fullmatch(text):
         path = _PATH.match(text)
-        error._without_values = f"{message} ({path[1] if path else ''}{_mistake(text)})"
+        place = f"`{_without_keys(path[1])}`: " if path else ""
+        error._without_values = f"{message} ({place}{_mistake(text)})"
     return error
+
+
+def _without_keys(path: str) -> str:
+    """Keeps the argument of a server's refusal. A later step of the path may be the key of a map, which is a value."""
+    argument, dot, _ = path.partition(".")
+    return f"{argument}.*" if dot else argument
 
 
 def _mistake(text: str) -> str:
