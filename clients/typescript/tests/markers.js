@@ -44,7 +44,9 @@ export async function markers_stay_on_their_side({ languages }) {
     [throwing(new Error("failed", { cause: refusal })), "`value`: invalid type"],
     [throwing(new AggregateError([refusal])), "`value`: invalid type"],
     [throwing(`failed: ${refusal}`), "`value`: invalid type"],
-    [throwing(statusError(MALFORMED, `invalid argument \`a.b\`: ${SECRET}`)), "`a.b`"],
+    [throwing(statusError(MALFORMED, `invalid argument \`a.${SECRET}\`: ${SECRET}`)), "`a`"],
+    [throwing(new AggregateError([refusal, new TypeError(INSIDE)])), INSIDE],
+    [throwing(new Error(`ffmpeg: invalid argument \`preset\`: ${INSIDE}`)), INSIDE],
     [throwing(statusError(MALFORMED, `invalid argument \`a\`: unknown variant \`${SECRET}\``)), "unknown variant"],
     [throwing(statusError(MALFORMED, SECRET)), "refused the request"],
   ];
