@@ -65,10 +65,9 @@ pub(crate) fn late_failure(error: &RpcError) -> Reply {
 pub(crate) fn time_report_for_caller(context: &Context, report: String) -> String {
     static LOG: LogLimit = LogLimit::new();
     const EVENT: &str = "call expired";
-    let is_in_this_process = context.peer_addr().is_none();
-    let Some(public) = without_names(&report).filter(|_| !is_in_this_process && !context.sends_error_texts()) else {
-        return report;
-    };
+    // No interceptor has seen a call in a queue. Its report names only the server's own methods, which its process knows.
+    let is_trusted = if context.has_started() { context.sends_error_texts() } else { context.peer_addr().is_none() };
+    let Some(public) = without_names(&report).filter(|_| !is_trusted) else { return report };
     let method = context.method();
     if let Some(suppressed) = LOG.next_cause(EVENT, &format!("{method}{}", report.replace(char::is_numeric, ""))) {
         tracing::warn!(method, suppressed, "{EVENT}: {report}");

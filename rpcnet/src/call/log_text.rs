@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 pub fn without_values(error: impl Display) -> String {
     let text = error.to_string();
     let Some((before, rest)) = split_before_path(&text) else { return text };
-    let located = rest.strip_prefix('`').and_then(|rest| rest.split_once("`: "));
+    let located = rest.strip_prefix('`').and_then(|rest| rest.split_once(NAME_END));
     let reason = located.map_or(rest, |(_, reason)| reason);
     let path = located.map(|(path, _)| format!("`{}`: ", without_keys(path, before.ends_with(ARGUMENTS))));
     // A type's own reason may resemble one of serde's.
@@ -29,11 +29,16 @@ pub(super) fn add_declared_names<'a>(names: impl Iterator<Item = &'a str>) {
 
 static DECLARED_NAMES: Mutex<BTreeSet<Box<str>>> = Mutex::new(BTreeSet::new());
 
-/// Splits the text where a decoder's path and reason begin.
+/// Splits the text where a decoder's path and reason begin. An application's own error may start with similar words.
 fn split_before_path(text: &str) -> Option<(&str, &str)> {
-    let of_decoder = text.find("cannot decode ").and_then(|start| Some(start + text[start..].find(": ")? + 2));
-    let of_type = text.find(&format!("{INVALID_ARGUMENT}`")).map(|start| start + INVALID_ARGUMENT.len());
-    Some(text.split_at(of_decoder.into_iter().chain(of_type).min()?))
+    let after = |start: &str| text.find(start).map(|at| at + start.len());
+    let after_name = |start| after(start).and_then(|at| Some(at + text[at..].find(NAME_END)? + NAME_END.len()));
+    let of_type = after(INVALID_ARGUMENT).filter(|at| {
+        let name = text[*at..].strip_prefix('`').and_then(|rest| rest.split_once('`'));
+        name.is_some_and(|(_, rest)| rest.starts_with(": "))
+    });
+    let starts = [after(ARGUMENTS), after(ITEM), after_name("cannot decode a `"), of_type];
+    Some(text.split_at(starts.into_iter().flatten().min()?))
 }
 
 fn without_keys(path: &str, starts_with_argument: bool) -> String {
@@ -64,6 +69,8 @@ fn kind_of(reason: &str) -> &'static str {
 }
 
 const ARGUMENTS: &str = "cannot decode the arguments: ";
+const ITEM: &str = "cannot decode an item of the requests: ";
+const NAME_END: &str = "`: ";
 const INVALID_ARGUMENT: &str = "invalid argument ";
 
 /// How serde and the decoders start the reasons that can quote a part of the message.
@@ -122,9 +129,15 @@ mod tests {
                 "cannot decode the arguments: `order`: missing field `id`; check the versions",
                 "cannot decode the arguments: `order`: missing field `id`",
             ),
-            ("the connection was lost", "the connection was lost"),
         ] {
             assert_eq!(without_values(text), logged);
+        }
+    }
+
+    #[test]
+    fn keeps_the_errors_of_an_application() {
+        for text in ["cannot decode the image: the disk is gone", "invalid argument `--preset` for `ffmpeg`: unknown"] {
+            assert_eq!(without_values(text), text);
         }
     }
 }

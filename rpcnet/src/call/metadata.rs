@@ -120,7 +120,7 @@ impl Metadata {
     /// |---|---|
     /// | a server's [interceptor](crate::interceptors::Interceptor) | the calls of the handler inherit it, unless they set another value |
     /// | a caller, for `traceparent`, `tracestate` or `baggage` | the same |
-    /// | a caller, for any other name | directors pass it to workers, unless it is a credential such as `authorization`. The calls of a handler inherit it only if its server has [`PropagateMetadata`](crate::interceptors::PropagateMetadata) for the name |
+    /// | a caller, for any other name | directors pass it to workers, except `authorization`, `proxy-authorization`, `cookie` and `x-api-key`. The calls of a handler inherit it only if its server has [`PropagateMetadata`](crate::interceptors::PropagateMetadata) for the name |
     ///
     /// If an inherited entry does not fit into the metadata of a call, that call fails. The trace is left out instead.
     /// The entry `baggage` gets the room that the others leave, and loses whole members.

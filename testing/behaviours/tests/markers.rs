@@ -3,7 +3,7 @@
 //! No marker of the server may reach a caller, and no marker of a caller may reach a log, a span or a metric.
 #![cfg(unix)]
 
-use std::{collections::BTreeMap, io, net::SocketAddr, panic::resume_unwind};
+use std::{collections::BTreeMap, io, net::SocketAddr, panic::resume_unwind, time::Duration};
 
 use futures::{StreamExt, future::join_all};
 use metrics_exporter_prometheus::PrometheusBuilder;
@@ -182,6 +182,7 @@ async fn errors_of(channel: AnyChannel) -> Outcome<Vec<String>> {
                 Err(error) => Err(error),
             },
             "upload" => json.client_streaming(&name, "{}", stream::iter([order.to_string()])).await,
+            _ if order["how"] == "hang" => json.with_timeout(Duration::from_secs(1)).unary(&name, &arguments).await,
             _ => json.unary(&name, &arguments).await,
         };
         errors.push(format!("{:?}", result.expect_err(&arguments)));

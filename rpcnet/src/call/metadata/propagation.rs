@@ -48,7 +48,6 @@ impl Metadata {
 
     /// Returns the entries that a director sends to a worker, besides those that any call inherits.
     pub(crate) fn for_worker(&self) -> Self {
-        let is_reserved = |name: &str| CREDENTIALS.contains(&name) || name.starts_with("rpcnet-");
         Self::of(self.entries().iter().filter(|entry| entry.reach == Reach::Requested && !is_reserved(&entry.name)))
     }
 
@@ -85,6 +84,11 @@ impl Metadata {
     }
 }
 
+/// Returns whether a worker would take the entry for a statement of its director.
+fn is_reserved(name: &str) -> bool {
+    CREDENTIALS.contains(&name) || name.starts_with("rpcnet-")
+}
+
 #[cold]
 fn log_dropped(name: &str) {
     static LOGGED: Mutex<BTreeSet<Box<str>>> = Mutex::new(BTreeSet::new());
@@ -92,10 +96,13 @@ fn log_dropped(name: &str) {
     if logged.len() < LOGGED_NAMES_MAX && !logged.contains(name) {
         logged.insert(name.into());
         drop(logged);
-        tracing::warn!(
-            "the metadata `{name}` is not passed on, although a caller has marked it: if callers may choose its value, \
-             give the server the interceptor `PropagateMetadata::new([\"{name}\"])`"
-        );
+        let advice = match is_reserved(name) {
+            true => "a director passes its callers' users to workers that have `trusted_directors`".to_owned(),
+            false => {
+                format!("if callers may choose its value, add the interceptor `PropagateMetadata::new([{name:?}])`")
+            }
+        };
+        tracing::warn!("the metadata `{name}` is not passed on, although a caller has marked it: {advice}");
     }
 }
 
