@@ -292,18 +292,17 @@ impl ReplyFuture {
         self.memory.take()
     }
 
-    /// Tells the queue for slots if a unary call has ended before its handler.
+    /// Tells the queue for slots if a call has ended before its handler.
     fn report_loss(&self, reply: &Reply) {
         let is_lost = matches!(reply.status, Status::DeadlineExceeded | Status::Cancelled);
-        let Some(polls) = self.polls.as_ref().filter(|_| is_lost && self.route.kind == MethodKind::Unary) else {
-            return;
-        };
+        let Some(polls) = self.polls.as_ref().filter(|_| is_lost) else { return };
         let feedback = match self.learned_slot.as_deref() {
             Some(MaybeDone::Done(ticket)) => ticket.feedback.as_ref(),
             _ => self.pool_slot.as_ref().and_then(SlotUse::feedback),
         };
-        if let Some(feedback) = feedback {
-            feedback.on_stopped(polls.first_at);
+        if let Some(feedback) = feedback.cloned() {
+            let feedback = if self.route.kind == MethodKind::Unary { feedback } else { feedback.of_stream() };
+            feedback.on_stopped(polls.first_at, self.route.duration.mean());
         }
     }
 

@@ -86,11 +86,11 @@ impl Stopwatch {
 
 impl Drop for Stopwatch {
     fn drop(&mut self) {
+        if let Some(feedback) = &self.feedback {
+            feedback.on_stopped(self.started_at, self.estimate.as_deref().and_then(Estimate::mean));
+        }
         if let Some(estimate) = &self.estimate {
             estimate.record_stopped(self.started_at.elapsed());
-        }
-        if let Some(feedback) = &self.feedback {
-            feedback.on_stopped(self.started_at);
         }
     }
 }

@@ -70,7 +70,7 @@ impl<T> Order<T> {
 
     /// Returns the feedback of the call that has, or has had, this position and end.
     pub(crate) fn feedback(&self, (rank, _): Position, ends_by: Option<Instant>) -> Feedback {
-        Feedback { pressure: Arc::clone(&self.pressure), since: rank.since, ends_by }
+        Feedback { pressure: Arc::clone(&self.pressure), since: rank.since, ends_by, is_of_stream: false }
     }
 
     /// Removes a call that starts.

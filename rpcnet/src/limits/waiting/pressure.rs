@@ -12,18 +12,32 @@ pub(crate) struct Feedback {
     pub(super) pressure: Arc<Mutex<Pressure>>,
     pub(super) since: Instant,
     pub(super) ends_by: Option<Instant>,
+    pub(super) is_of_stream: bool,
 }
 
 impl Feedback {
-    /// Records that the call was stopped. It is a loss of the queue if it has waited longer than it has run.
+    /// Records that the call was stopped. It is a loss of the queue if it has run for less than it has waited, or than
+    /// the calls of its method `usually` do.
     ///
     /// A stopped call makes room at once. So if all calls start too late, none is left to be lost while it waits.
-    pub(crate) fn on_stopped(&self, started_at: Instant) {
+    pub(crate) fn on_stopped(&self, started_at: Instant, usually: Option<Duration>) {
         let now = Instant::now();
-        if started_at.saturating_duration_since(self.since) > now - started_at {
-            self.pressure.lock().on_loss(now, now - self.since, self.ends_by, true);
+        let (waited, age) = (started_at.saturating_duration_since(self.since), now - self.since);
+        let is_wanted = !self.is_of_stream || has_expired(now, age, self.ends_by);
+        if is_wanted && now - started_at < waited.max(usually.unwrap_or_default()) {
+            self.pressure.lock().on_loss(now, age, self.ends_by, true);
         }
     }
+
+    /// Makes only the deadline count. A caller ends a stream whenever it has read enough.
+    pub(crate) fn of_stream(self) -> Self {
+        Self { is_of_stream: true, ..self }
+    }
+}
+
+/// Returns whether a call of this `age` has reached its deadline.
+fn has_expired(now: Instant, age: Duration, ends_by: Option<Instant>) -> bool {
+    ends_by.is_some_and(|end| end <= now + age / TOLERANCE_PART)
 }
 
 /// The recent losses of a queue. A loss is a call that was cancelled, or has expired, because of its wait.
@@ -69,7 +83,7 @@ impl Pressure {
         }
         if self.points >= LOSSES_OF_OVERLOAD * LOSS_POINTS {
             self.level = Level::Overloaded;
-        } else if self.level == Level::Normal && ends_by.is_some_and(|end| end <= now + age / TOLERANCE_PART) {
+        } else if self.level == Level::Normal && has_expired(now, age, ends_by) {
             self.level = Level::Late;
         }
     }

@@ -13,7 +13,7 @@ use super::{Permit, Waiter, line::Supply};
 #[cfg(feature = "metrics")]
 use crate::metrics::{CLIENT_SLOTS, CLIENT_STUCK_SLOTS, CLIENT_USED_SLOTS, Counted};
 use crate::{
-    limits::{Borrower, Claim, Estimate, Occupants},
+    limits::{Borrower, Claim, Estimate, Feedback, Occupants},
     sys::Instant,
     wire::{AnnouncedPool, Status, Transfer},
 };
@@ -157,6 +157,7 @@ impl BorrowedPool {
             method_id,
             method,
             call: LeaseProgress::Unsent,
+            feedback: None,
             #[cfg(feature = "metrics")]
             _counted: CLIENT_USED_SLOTS.count(&[]),
         }
@@ -199,6 +200,8 @@ pub(crate) struct Lease {
     method_id: u64,
     method: &'static str,
     call: LeaseProgress,
+    /// `None` unless the call has waited for the slot.
+    pub(super) feedback: Option<Feedback>,
     #[cfg(feature = "metrics")]
     _counted: Counted,
 }
@@ -234,7 +237,11 @@ impl Drop for Lease {
             LeaseProgress::NotBorrowed => return,
             LeaseProgress::Unsent => state.borrower.release(),
             LeaseProgress::Sent(at) => {
-                state.durations.entry(self.method_id).or_default().record_stopped(at.elapsed());
+                let duration = state.durations.entry(self.method_id).or_default();
+                if let Some(feedback) = &self.feedback {
+                    feedback.on_stopped(at, duration.mean());
+                }
+                duration.record_stopped(at.elapsed());
                 state.borrower.abandon();
             }
             LeaseProgress::Returned(duration) => {

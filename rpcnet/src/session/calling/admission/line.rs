@@ -68,6 +68,7 @@ impl CallLine {
         let (connection, permit) = received.await.ok()?;
         let permit = connection.complete(permit, waiter).await?;
         let feedback = self.calls.lock().feedback(entry.position, waiter.ends_by);
+        let feedback = if waiter.is_stream { feedback.of_stream() } else { feedback };
         Some((connection, if waiter.has_alternative { permit } else { permit.with_feedback(feedback) }))
     }
 

@@ -19,7 +19,7 @@ pub struct Permit(Box<Resources>);
 struct Resources {
     capacity: Option<Capacity>,
     lease: Option<Lease>,
-    /// The parts of the queue that learn from a unary call.
+    /// The parts of the queue that learn from a unary call without a slot.
     duration: Option<Arc<Estimate>>,
     feedback: Option<Feedback>,
     /// Runs since the connection's own queue has chosen the call.
@@ -43,7 +43,10 @@ impl Permit {
     }
 
     pub(super) fn with_feedback(mut self, feedback: Feedback) -> Self {
-        self.0.feedback = Some(feedback);
+        match &mut self.0.lease {
+            Some(lease) => lease.feedback = Some(feedback),
+            None => self.0.feedback = Some(feedback),
+        }
         self
     }
 

@@ -1,0 +1,107 @@
+//! Slots keep their capacity, whatever part of its timeout a call or a stream needs.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use rpcnet::{AnyChannel, ServerBuilder, prelude::*, stream};
+use rpcnet_cluster::TestCluster;
+use tokio::time::sleep;
+
+#[rpcnet::service]
+trait Model {
+    async fn answer(&self, work: Duration) {
+        sleep(work).await;
+    }
+
+    async fn tokens(&self, work: Duration) -> impl Stream<Item = ()> {
+        stream::iter(0..TOKENS).then(move |_| sleep(work / TOKENS))
+    }
+}
+
+impl Model for () {}
+
+const TOKENS: u32 = 5;
+const SLOTS: u32 = 4;
+const TIMEOUT: Duration = Duration::from_secs(1);
+const DURATION: Duration = Duration::from_secs(15);
+
+/// The place in which the calls wait.
+#[derive(Clone, Copy, Debug)]
+enum Queue {
+    Client,
+    Server,
+    Cluster,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Shape {
+    Unary,
+    Stream,
+}
+
+/// Offers a multiple of the capacity. Returns the successes, as a part of the calls that fit.
+async fn offer(client: &ModelClient<AnyChannel>, shape: Shape, work: Duration, load: f64) -> f64 {
+    let capacity = f64::from(SLOTS) * DURATION.div_duration_f64(work);
+    let offered = (capacity * load) as u32;
+    let calls = (0..offered).map(|index| {
+        let client = client.clone();
+        tokio::spawn(async move {
+            sleep(DURATION * index / offered).await;
+            match shape {
+                Shape::Unary => client.answer(work).await.is_ok(),
+                Shape::Stream => match client.tokens(work).await {
+                    Ok(tokens) => tokens.all(async |token| token.is_ok()).await,
+                    Err(_) => false,
+                },
+            }
+        })
+    });
+    let successes = join_all(calls).await.into_iter().flatten().filter(|is_ok| *is_ok).count();
+    successes as f64 / (capacity * load.min(1.0))
+}
+
+fn share_of_capacity(queue: Queue, shape: Shape, work: Duration, load: f64) -> f64 {
+    let model = |server: ServerBuilder| server.service(ModelServer::new(())).slots(SLOTS as usize, ["Model"]);
+    let (result, received) = std::sync::mpsc::channel();
+    TestCluster::builder().with_seed(1).with_workers(1, model).run(async move |cluster| {
+        let node = cluster.node();
+        let local = model(Server::builder(node.server_config().with_bind_addr("0.0.0.0:0").build()?)).start().await?;
+        let channel = match queue {
+            Queue::Client => {
+                AnyChannel::new(Client::connect(node.addr_of("worker-1"), node.client_config().build()?).await?)
+            }
+            Queue::Server => AnyChannel::new(local.channel()),
+            Queue::Cluster => AnyChannel::new(cluster.channel("role=worker")),
+        };
+        Ok(result.send(offer(&ModelClient::new(channel).with_timeout(TIMEOUT), shape, work, load).await)?)
+    });
+    received.recv().expect("a result")
+}
+
+/// Runs each queue and shape with these parts of the timeout, and these loads.
+#[expect(clippy::print_stdout, reason = "`--nocapture` shows the figure of each cell")]
+fn check(works: &[f64], loads: &[f64]) {
+    let mut misses = Vec::new();
+    for queue in [Queue::Client, Queue::Server, Queue::Cluster] {
+        for shape in [Shape::Unary, Shape::Stream] {
+            for (&work, &load) in works.iter().flat_map(|work| loads.iter().map(move |load| (work, load))) {
+                let share = share_of_capacity(queue, shape, TIMEOUT.mul_f64(work), load);
+                let cell = format!("{queue:?}, {shape:?}, work {work}, load {load}: {share:.2}");
+                println!("{cell}");
+                misses.extend((share < 0.7).then_some(cell));
+            }
+        }
+    }
+    assert!(misses.is_empty(), "{misses:#?}");
+}
+
+#[test]
+fn slots_keep_their_capacity_for_slow_calls_and_streams() {
+    check(&[0.8], &[1.2]);
+}
+
+#[test]
+#[ignore = "takes a minute; `.ci/release capacity` runs it"]
+fn slots_keep_their_capacity_on_all_routes_at_all_loads() {
+    check(&[0.1, 0.3, 0.6, 0.9], &[0.9, 1.05, 1.3, 3.0]);
+}
