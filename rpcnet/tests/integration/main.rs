@@ -92,6 +92,8 @@ mod plain_returns;
 #[cfg(feature = "websocket")]
 mod platforms;
 mod port_unreachable;
+#[cfg(all(feature = "simulation", feature = "tcp"))]
+mod quiet_streams;
 mod raw;
 mod raw_streams;
 mod reconnect;

@@ -25,9 +25,8 @@ impl WindowPool {
         Box::new(PooledWindow { pool: Arc::clone(self), bytes: 0, also })
     }
 
-    /// Returns whether a stream may get a window before it has shown that it needs one. Half of the pool stays free, so
-    /// that idle subscriptions cannot slow the streams down that carry data.
-    pub(crate) fn is_plentiful(&self) -> bool {
+    /// Returns whether half of the pool is free, so that no stream must return its credit for another one.
+    pub(super) fn is_plentiful(&self) -> bool {
         self.used.load(Ordering::Relaxed) < self.capacity / 2
     }
 

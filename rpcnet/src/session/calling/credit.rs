@@ -84,10 +84,10 @@ impl Credit {
         }
         let memory = self.pool.window(share.map(|share| Arc::clone(share).reserve_window()));
         let mut receiver = CreditReceiver::new(&self.grants, (stream, 0), memory, self.windows, self.path.min_rtt());
-        if self.pool.is_plentiful() {
-            receiver.open();
-        } else if self.pool.is_used_up() {
+        if self.pool.is_used_up() {
             receiver.ask_for_credit();
+        } else {
+            receiver.open();
         }
         let flow = Flow::Credit(u32::try_from(receiver.window()).unwrap_or(u32::MAX));
         (Some(receiver), flow)
