@@ -7,7 +7,7 @@ use std::sync::Arc;
 use rpcnet::{
     __internal::{
         attempts::{Admission, CallAttempts, Choice, Delivery, Failure, Prospect, RequestSize, Route, Running, Timing},
-        channel::{AnyCall, Fate, Pending, StreamObserver, UnaryCall, Verdict},
+        channel::{AnyCall, Fate, Pending, StreamObserver, Verdict},
         connection::Connection,
         queue::Permit,
     },
@@ -181,12 +181,15 @@ impl<'a> ClusterRoute<'a> {
 
     /// Records that a worker has no memory for the call now. If no other one should be tried, all of them are
     /// candidates again, because the call can wait at any.
-    fn on_full_worker(&mut self, call: &UnaryCall, picked: &Picked, reason: RpcError) {
+    fn on_full_worker(&mut self, picked: &Picked, reason: RpcError) {
         self.state.skip(&picked.worker, reason);
         let tried = self.state.tried();
         if tried.keys().len() >= self.attempts_max() as usize || self.availability(tried) != Availability::Available {
             self.state.reset_skipped();
-            call.wait_for_memory();
+            match self.call {
+                AnyCall::Unary(call) => call.wait_for_memory(),
+                AnyCall::Streaming(call) => call.wait_for_memory(),
+            }
         }
     }
 
@@ -200,8 +203,12 @@ impl<'a> ClusterRoute<'a> {
                 self.on_refused(picked, error);
                 Prospect::Elsewhere
             }
-            (Verdict::Retry, AnyCall::Unary(call)) if picked.connection.can_wait_after(&error) => {
-                self.on_full_worker(call, picked, error);
+            // A stream that has waited at its worker has got its final refusal.
+            (Verdict::Retry, call)
+                if picked.connection.can_wait_after(&error)
+                    && !matches!(call, AnyCall::Streaming(call) if !call.avoids_full_servers()) =>
+            {
+                self.on_full_worker(picked, error);
                 Prospect::Mended
             }
             (_, call) => {

@@ -37,6 +37,7 @@ impl Gate {
             messages: CountedMessages::default(),
         };
         let call = EncodedCall::streaming(admitted.route.id, message, admitted.encoding, streams);
+        let call = call.with_alternative(admitted.has_alternative);
         let call = Starter::new(self, Instant::now()).queue(admitted, call);
         call.watch_responses(&responses);
         let context = call.context().clone();

@@ -108,6 +108,7 @@ pub struct StreamingCall {
     /// Whether the call has a single request. The client keeps it until the handler has started, to send it again if
     /// necessary.
     pub(crate) keeps_request: bool,
+    waits_for_memory: Flag,
     /// Whether the call continues a resumable stream.
     pub(crate) is_resumption: bool,
     pub(crate) owner: Arc<StreamOwner>,
@@ -329,6 +330,7 @@ impl StreamingCall {
             forwarded_user: None,
             has_single_response: false,
             keeps_request: false,
+            waits_for_memory: Flag::default(),
             is_resumption: false,
             owner: Arc::default(),
         }
@@ -383,6 +385,16 @@ impl StreamingCall {
     /// Returns whether the handler sends a single response instead of a stream.
     pub fn has_single_response(&self) -> bool {
         self.has_single_response
+    }
+
+    /// Returns whether a worker that lacks the memory for the decoded arguments should refuse the call.
+    pub fn avoids_full_servers(&self) -> bool {
+        self.keeps_request && !self.waits_for_memory.0.load(Ordering::Relaxed)
+    }
+
+    /// Makes the further attempts wait at a server whose budget is full.
+    pub fn wait_for_memory(&self) {
+        self.waits_for_memory.0.store(true, Ordering::Relaxed);
     }
 
     /// Returns whether the call can be sent again although its handler may have run.

@@ -119,16 +119,22 @@ pub struct EncodedCall {
     pub(crate) encoding: Encoding,
     /// The queues of a streaming call.
     streams: Option<CallStreams>,
+    /// Whether a streaming call is refused if its decoded arguments find no memory. Otherwise it waits.
+    has_alternative: bool,
 }
 
 impl EncodedCall {
     pub(crate) fn new(method_id: u64, message: impl Into<Body>, encoding: Encoding) -> Self {
-        Self { method_id, message: message.into(), encoding, streams: None }
+        Self { method_id, message: message.into(), encoding, streams: None, has_alternative: false }
     }
 
     /// Creates a streaming call.
     pub(crate) fn streaming(method_id: u64, message: Body, encoding: Encoding, streams: CallStreams) -> Self {
-        Self { method_id, message, encoding, streams: Some(streams) }
+        Self { method_id, message, encoding, streams: Some(streams), has_alternative: false }
+    }
+
+    pub(crate) fn with_alternative(self, has_alternative: bool) -> Self {
+        Self { has_alternative, ..self }
     }
 
     /// Returns whether this is a call of `method`.
@@ -276,6 +282,7 @@ impl EncodedCall {
         let (arguments, reserved) = loop {
             let refusal = match read(&self) {
                 Ok(decoded) => break decoded,
+                Err(refusal) if self.has_alternative => return Err(refusal),
                 Err(refusal) => refusal,
             };
             wait = Some(Box::pin(next_attempt(refusal, wait)).await?);

@@ -131,11 +131,13 @@ impl Connection {
         let time_left_ms = call.time_left_ms().ok_or_else(expired_unsent)?;
         let encoding = fields.encoding;
         let (credit, flow) = self.shared.credit.of_responses(send.id(), self.shared.share.as_ref());
+        let is_free_to_move = self.worker.get().is_some() && !is_for_own_slot && !self.is_callback();
+        let has_alternative = is_free_to_move && call.avoids_full_servers();
         let head = stream_head(
             StreamKind::Streaming,
             time_left_ms,
             call.method_id,
-            Fields { flow, depth: call.depth, pacing: call.pacing, ..fields },
+            Fields { flow, depth: call.depth, pacing: call.pacing, has_alternative, ..fields },
         );
         let packets_sent = self.shared.carrier.path().sent();
         let memory = ResponseMemory::new(self.shared.share.as_ref());

@@ -35,6 +35,8 @@ pub(crate) struct Fields {
     pub(crate) depth: u8,
     /// `None` unless a director forwards the call. A large unary response should then wait for credit.
     pub(crate) pacing: Option<Pacing>,
+    /// Whether the client of a streaming call would rather use another server than wait for memory.
+    pub(crate) has_alternative: bool,
     /// The tag of an unknown critical field. The call must be refused.
     pub(crate) unknown_critical: Option<u8>,
 }
@@ -127,6 +129,7 @@ impl Fields {
                 WAITING => fields.flow = Flow::Waiting(read_u32(&value)?),
                 CREDIT => fields.flow = Flow::Credit(read_u32(&value)?),
                 DEPTH => fields.depth = value.first().copied().unwrap_or(0),
+                ALTERNATIVE => fields.has_alternative = true,
                 PACED => {
                     let [expects_small_response, is_alone] = [0, 1].map(|index| value.get(index) == Some(&1));
                     fields.pacing = Some(Pacing { expects_small_response, is_alone });
@@ -170,6 +173,7 @@ impl Fields {
             && self.flow == Flow::None
             && self.depth == 0
             && self.pacing.is_none()
+            && !self.has_alternative
     }
 
     /// Returns the size of the encoded fields.
@@ -218,6 +222,9 @@ impl Fields {
         if let Some(pacing) = self.pacing {
             out.put_slice(&[PACED, 2, 0, pacing.expects_small_response.into(), pacing.is_alone.into()]);
         }
+        if self.has_alternative {
+            out.put_slice(&[ALTERNATIVE, 0, 0]);
+        }
         out.put_slice(self.compression.field());
         out.put_slice(self.encoding.field());
     }
@@ -233,7 +240,8 @@ impl Fields {
         let failure = error_class + late_refusal + forwarded;
         let flow = self.flow.field().map_or(0, |_| FIELD_HEADER_BYTES + FLOW_BYTES);
         let depth = if self.depth == 0 { 0 } else { FIELD_HEADER_BYTES + 1 };
-        let flow = flow + depth + self.pacing.map_or(0, |_| FIELD_HEADER_BYTES + 2);
+        let alternative = if self.has_alternative { FIELD_HEADER_BYTES } else { 0 };
+        let flow = flow + depth + alternative + self.pacing.map_or(0, |_| FIELD_HEADER_BYTES + 2);
         metadata + user + failure + flow + self.compression.field().len() + self.encoding.field().len()
     }
 }
@@ -269,6 +277,7 @@ const WAITING: u8 = 0x0c;
 const CREDIT: u8 = 0x0d;
 const DEPTH: u8 = 0x0e;
 const PACED: u8 = 0x0f;
+const ALTERNATIVE: u8 = 0x10;
 const FLOW_BYTES: usize = size_of::<u32>();
 const METADATA: u8 = 0x01;
 const ERROR_CLASS: u8 = 0x07;

@@ -34,6 +34,8 @@ pub(crate) struct MemoryLedger<C> {
     lines: BTreeMap<MemoryLine, LineWaiters>,
     /// The turns that are taken.
     turns: BTreeMap<MemoryLine, Turn>,
+    /// The kinds of requests of which some were refused for a stall, and others still wait.
+    stalled: Vec<(Use, Size)>,
     arrivals: u64,
     /// The number of checks for which the last refusal still counts as a shortage.
     refusal_checks: u32,
@@ -97,6 +99,7 @@ impl<C: Clone> MemoryLedger<C> {
             holdings,
             lines,
             turns,
+            stalled: Vec::new(),
             arrivals: 0,
             refusal_checks: 0,
             revoked: 0,

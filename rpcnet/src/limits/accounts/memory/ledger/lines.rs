@@ -71,7 +71,7 @@ impl<C: Clone> MemoryLedger<C> {
         if holding.bytes > 0 || self.try_claim(id, claim) {
             return Answer::Granted;
         }
-        if is_refused {
+        if is_refused || self.stalled.contains(&line.kind()) && self.may_wait_for_callers(line) {
             return Answer::Refused;
         }
         if self.first_waiter(connection, line).is_none() {
@@ -150,16 +150,21 @@ impl<C: Clone> MemoryLedger<C> {
         }
     }
 
-    /// Counts a check, and refuses the waiters that have stalled behind their possible callers.
+    /// Counts a check, and refuses the waiters that have stalled behind their possible callers. The next chain of
+    /// calls would take the freed turns and stall again, so such calls then do not wait while their kind has waiters.
     pub(super) fn refuse_stalled_waiters(&mut self, idle_checks_max: u32) {
         self.lines.values_mut().for_each(|waiting| waiting.idle_checks = waiting.idle_checks.saturating_add(1));
         let has_stalled = |(line, waiting): &(&MemoryLine, &LineWaiters)| {
-            waiting.idle_checks > idle_checks_max && self.may_wait_for_callers(**line)
+            (waiting.idle_checks > idle_checks_max || self.stalled.contains(&line.kind()))
+                && self.may_wait_for_callers(**line)
         };
         let stalled = self.lines.iter().filter(has_stalled);
         let places =
             stalled.flat_map(|(line, waiting)| waiting.connections.iter().map(|connection| (*connection, *line)));
         for (connection, line) in Vec::from_iter(places) {
+            if !self.stalled.contains(&line.kind()) {
+                self.stalled.push(line.kind());
+            }
             while let Some((_, id, _)) = self.first_waiter(connection, line) {
                 self.leave_line(id);
                 let holding = &mut self.holdings[id.0];
@@ -167,6 +172,11 @@ impl<C: Clone> MemoryLedger<C> {
                 self.wakers.extend(holding.waker.clone());
             }
         }
+        self.forget_stalls();
+    }
+
+    fn forget_stalls(&mut self) {
+        self.stalled.retain(|kind| self.lines.keys().any(|line| line.kind() == *kind));
     }
 
     /// Returns whether all turns that a request could get may belong to the handlers that wait for it.
@@ -193,6 +203,7 @@ impl<C: Clone> MemoryLedger<C> {
             waiting.connections.retain(|other| *other != connection);
             if waiting.connections.is_empty() {
                 self.lines.remove(&line);
+                self.forget_stalls();
             }
         }
     }
@@ -238,6 +249,7 @@ impl<C: Clone> MemoryLedger<C> {
         if !blocked.is_empty() {
             self.lines.insert(line, LineWaiters { connections: blocked, blocked_at: self.level(), idle_checks });
         }
+        self.forget_stalls();
     }
 }
 
