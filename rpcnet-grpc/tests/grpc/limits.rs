@@ -91,7 +91,7 @@ async fn memory_counts_partial_and_decompressed_requests_until_they_end() -> Tes
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_long_stream_releases_the_memory_of_its_items() -> TestResult {
-    let config = ServerConfig::development().with_max_message_size(200_000).with_max_memory_for_messages(8 << 20);
+    let config = ServerConfig::development().with_max_message_size(200_000).with_memory_budget(8 << 20);
     let setup = start_with(config, |gateway| gateway.with_max_memory_for_messages(8 << 20)).await?;
     let mut flood = setup.client.call("Flood", "").await?;
     for _ in 0..200 {

@@ -1,5 +1,6 @@
 //! Both halves of a session on the in-memory carrier, in virtual time.
 
+mod stalls;
 mod waiting;
 
 use std::{

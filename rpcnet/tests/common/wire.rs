@@ -22,14 +22,21 @@ pub const LANE: u8 = 0x02;
 pub const LARGE_CALL: u8 = 0x03;
 pub const CALL_STREAM: u8 = 0x05;
 
-/// Encodes a hello that permits large messages, without the optional fields.
-pub fn hello(version_min: u8, version_max: u8) -> [u8; 20] {
-    [b'r', b'p', b'c', b'n', version_min, 0, version_max, 0, 0, 16, 0, 0, 0, 0, 64, 0, 0, 0, 0, 0]
+/// Encodes a hello that permits large messages, and whose only feature is credit.
+pub fn hello(version_min: u8, version_max: u8) -> [u8; 24] {
+    [b'r', b'p', b'c', b'n', version_min, 0, version_max, 0, 0, 16, 0, 0, 0, 0, 64, 0, 0, 0, 0, 0, 0, 2, 0, 0]
+}
+
+/// Encodes a hello with further features. `flags` are the first bytes of their field.
+fn hello_with(flags: &[u8]) -> [u8; 24] {
+    let mut hello = hello(1, 1);
+    hello[20..].iter_mut().zip(flags).for_each(|(features, flags)| *features |= flags);
+    hello
 }
 
 /// Encodes a hello frame that offers or accepts calls in both directions.
 pub fn duplex_hello() -> Vec<u8> {
-    frame(0x81, &[&hello(1, 1)[..], &[0x10, 0, 0, 0]].concat())
+    frame(0x81, &hello_with(&[0x10]))
 }
 
 /// A connection after the exchange of hellos.
@@ -118,7 +125,7 @@ impl RawClient {
         Self::connect_with_flags(addr, identity, &[]).await
     }
 
-    /// Connects with additional bytes at the end of the hello.
+    /// Connects with further features in the hello.
     pub async fn connect_with_flags(addr: SocketAddr, identity: &Identity, flags: &[u8]) -> Self {
         Self::greet(quic_client(identity), addr, flags).await
     }
@@ -135,7 +142,7 @@ impl RawClient {
 
     /// Connects and exchanges hellos.
     pub async fn greet(client: s2n_quic::Client, addr: SocketAddr, flags: &[u8]) -> Self {
-        Self::send_hello(client, addr, &[&hello(1, 1)[..], flags].concat()).await
+        Self::send_hello(client, addr, &hello_with(flags)).await
     }
 
     async fn send_hello(client: s2n_quic::Client, addr: SocketAddr, hello: &[u8]) -> Self {

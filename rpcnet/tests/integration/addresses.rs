@@ -137,7 +137,7 @@ impl PacketInterceptor for OnlyPathChallenges {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_clients_if_many_of_an_address_keep_a_second_path_blocked() {
     let identity = Identity::self_signed(["localhost"]).expect("a name");
-    let config = development().with_identity(identity.clone()).with_stall_timeout(Duration::from_secs(1));
+    let config = development().with_identity(identity.clone());
     // The idle timeout must not be what disconnects the clients.
     let config = config.with_idle_timeout(2 * BULK_TIMEOUT);
     let limits = Limits::new().with_max_idle_timeout(2 * BULK_TIMEOUT).expect("a valid timeout");

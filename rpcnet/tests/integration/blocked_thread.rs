@@ -103,7 +103,7 @@ async fn responses_count_towards_the_memory_limit_before_they_are_sent() {
 async fn request_that_arrives_while_the_thread_is_blocked_counts_only_once() {
     const LARGE: usize = 80_000;
     // There is memory for one request of this size at a time, but not for two.
-    let config = development().with_max_message_size(100_000).with_max_memory_for_messages(300_000);
+    let config = development().with_max_message_size(100_000).with_memory_budget(300_000);
     let blockable = BlockableServer::start_with(config).await;
     let client = common::raw_client(&blockable.server).await;
     // Afterwards, the congestion window is large enough for a whole request.

@@ -31,7 +31,8 @@ struct MyLists {
 impl Lists for MyLists {
     async fn hold(&self, lists: Vec<Vec<u8>>) -> Result<(), String> {
         let bytes = size_of_val(&*lists);
-        self.held_bytes.fetch_add(bytes, Ordering::Relaxed);
+        let held = self.held_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        assert!(held < LIMIT_BYTES, "handlers hold {held} bytes");
         let _permit = self.release.acquire().await.expect("never closed");
         self.held_bytes.fetch_sub(bytes, Ordering::Relaxed);
         Ok(())
@@ -40,8 +41,7 @@ impl Lists for MyLists {
     async fn hold_item(&self, mut items: Streaming<Vec<Vec<u8>>>) -> Result<(), String> {
         match items.next().await {
             Some(Ok(item)) => self.hold(item).await,
-            Some(Err(error)) if error.kind() == ErrorKind::Overloaded => Err("overloaded".to_owned()),
-            other => panic!("expected an item or a refusal, got {other:?}"),
+            other => panic!("expected an item, got {other:?}"),
         }
     }
 
@@ -58,33 +58,21 @@ fn lists() -> Vec<Vec<u8>> {
     vec![Vec::new(); 200_000]
 }
 
-/// Makes calls that together need many times the memory limit. The server must refuse the calls that exceed the limit,
-/// with errors for which `is_refused` returns `true`. Meanwhile, a call of another client must succeed.
-async fn check<T, E>(
-    call: impl AsyncFn(rpcnet::Client) -> Result<T, CallError<E>>,
-    is_refused: impl Fn(CallError<E>) -> bool,
-) {
-    let config = development().with_max_message_size(1 << 20).with_max_memory_for_messages(LIMIT_BYTES);
+/// Makes calls that together need many times the budget. Those that do not fit must wait, and then succeed. Meanwhile, a
+/// call of another client must succeed.
+async fn check<T, E: std::fmt::Debug>(call: impl AsyncFn(rpcnet::Client) -> Result<T, CallError<E>>) {
+    let config = development().with_max_message_size(1 << 20).with_memory_budget(LIMIT_BYTES);
     let service = MyLists { held_bytes: Arc::default(), release: Arc::new(Semaphore::new(0)) };
     let server = Server::builder(config.build().expect("a valid configuration"));
     let server = server.service(ListsServer::new(service.clone())).start().await.expect("a free port");
-    let (greedy, refused) = (raw_client(&server).await, AtomicUsize::new(0));
-    let calls = join_all((0..CALLS).map(async |_| {
-        if let Err(error) = call(greedy.clone()).await {
-            assert!(is_refused(error));
-            refused.fetch_add(1, Ordering::Relaxed);
-        }
-    }));
+    let greedy = raw_client(&server).await;
+    let calls = join_all((0..CALLS).map(async |_| drop(call(greedy.clone()).await.expect("it waits"))));
     let observe = async {
         let held = || service.held_bytes.load(Ordering::Relaxed);
-        let decided = || held() / size_of_val(&*lists()) + refused.load(Ordering::Relaxed);
-        until("each call is held or refused", || decided() == CALLS).await;
-        assert!(held() > 0 && held() < LIMIT_BYTES, "handlers hold {} bytes", held());
-        assert!(
-            (held()..LIMIT_BYTES).contains(&server.monitor().load().memory_for_messages),
-            "{} bytes count",
-            server.monitor().load().memory_for_messages
-        );
+        let have_arrived = || server.monitor().total_request_bytes() >= (CALLS * lists().len()) as u64;
+        until("the calls have arrived, and some run", || held() > 0 && have_arrived()).await;
+        let (held, counted) = (held(), server.monitor().load().memory_for_messages);
+        assert!((held..=LIMIT_BYTES * 3 / 2).contains(&counted), "{counted} bytes count for {held}");
         let other = ListsClient::new(raw_client(&server).await);
         assert_eq!(other.count(vec![Vec::new(); 10_000]).await.expect("it uses little"), 10_000);
         service.release.add_permits(CALLS);
@@ -93,21 +81,15 @@ async fn check<T, E>(
     until("nothing counts", || server.monitor().load().memory_for_messages == 0).await;
 }
 
-fn is_overloaded<E>(error: &CallError<E>) -> bool {
-    error.rpc_error().is_some_and(|error| (error.kind(), error.executed()) == (ErrorKind::Overloaded, Executed::No))
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn decoded_arguments_count_towards_the_memory_of_their_client() {
-    check(async |client| ListsClient::new(client).hold(lists()).await, |error| is_overloaded(&error)).await;
+    check(async |client| ListsClient::new(client).hold(lists()).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn decoded_stream_items_count_towards_the_memory_of_their_client() {
     let call = async |client| ListsClient::new(client).hold_item(stream::iter([lists()])).await;
-    let is_refused =
-        |error: CallError<String>| is_overloaded(&error) || error.into_application().as_deref() == Some("overloaded");
-    check(call, is_refused).await;
+    check(call).await;
 }
 
 #[cfg(feature = "json")]
@@ -115,12 +97,12 @@ async fn decoded_stream_items_count_towards_the_memory_of_their_client() {
 async fn decoded_json_counts_towards_the_memory_of_its_client() {
     let arguments = format!("{{\"lists\": [{}[]]}}", "[],".repeat(199_999));
     let call = async |client| rpcnet::JsonClient::new(client).unary("Lists.hold", arguments.clone()).await;
-    check(call, |error| is_overloaded(&error)).await;
+    check(call).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_request_that_can_never_fit_is_too_large_instead_of_overloaded() {
-    let config = development().with_max_message_size(1 << 20).with_max_memory_for_messages(LIMIT_BYTES);
+    let config = development().with_max_message_size(1 << 20).with_memory_budget(LIMIT_BYTES);
     let service = MyLists { held_bytes: Arc::default(), release: Arc::new(Semaphore::new(0)) };
     let server = Server::builder(config.build().expect("a valid configuration")).service(ListsServer::new(service));
     let server = server.start().await.expect("a free port");
@@ -128,7 +110,7 @@ async fn a_request_that_can_never_fit_is_too_large_instead_of_overloaded() {
     let error = client.count(vec![Vec::new(); 1_000_000]).await.expect_err("24 MB in memory");
     let error = error.rpc_error().expect("a refusal");
     assert_eq!((error.kind(), error.executed()), (ErrorKind::MessageTooLarge, Executed::No));
-    assert!(error.to_string().contains("with_max_memory_for_messages"), "{error}");
+    assert!(error.to_string().contains("with_memory_budget"), "{error}");
     let refusals: Vec<_> = server.monitor().refusals().filter(|(_, count)| *count > 0).collect();
     assert_eq!(refusals, [("request_too_large", 1)]);
     assert_eq!(client.count(lists()).await.expect("it fits"), 200_000);

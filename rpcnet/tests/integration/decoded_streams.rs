@@ -16,7 +16,7 @@ const BUDGET_BYTES: usize = 4 << 20;
 const CALLS: usize = 12;
 const LISTS: usize = 40_000;
 const WORK: Duration = Duration::from_millis(300);
-const STALL_TIMEOUT: Duration = Duration::from_secs(5);
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Takes 40 kB in a message, and about 1 MB in memory. As an item, it brings a list of field names along.
 #[derive(Serialize, Deserialize)]
@@ -82,7 +82,7 @@ impl Sheets for Slow {
 
 async fn serve(service: impl Service) -> Server {
     let config = development().with_max_message_size(256 << 10).with_memory_budget(BUDGET_BYTES);
-    let config = config.with_stall_timeout(STALL_TIMEOUT).build().expect("valid");
+    let config = config.build().expect("valid");
     Server::builder(config).service(service).start().await.expect("a free port")
 }
 
@@ -126,7 +126,7 @@ fn uploads_whose_arguments_fill_the_budget_do_not_wait_for_each_other() {
         let client = SheetsClient::new(common::raw_client(&server).await);
         let start = Instant::now();
         let results = join_all((0..CALLS).map(|_| client.upload(sheet(), stream::iter([Part::Sheet(sheet())])))).await;
-        assert!(results.iter().any(Result::is_ok) && start.elapsed() < STALL_TIMEOUT, "{:?}", start.elapsed());
+        assert!(results.iter().any(Result::is_ok) && start.elapsed() < STALL_TIMEOUT / 6, "{:?}", start.elapsed());
     });
 }
 
@@ -134,7 +134,7 @@ fn uploads_whose_arguments_fill_the_budget_do_not_wait_for_each_other() {
 fn stream_is_refused_when_no_decoded_value_is_released_for_the_stall_timeout() {
     network::run(async {
         let server = serve(SheetsServer::new(Slow)).await;
-        let client = SheetsClient::new(common::raw_client(&server).await);
+        let client = SheetsClient::new(common::raw_client(&server).await).with_timeout(2 * STALL_TIMEOUT);
         let start = Instant::now();
         let error = try_join_all((0..CALLS).map(|_| client.watch(sheet()))).await.map(drop).expect_err("too many");
         assert_eq!((error.kind(), error.executed()), (ErrorKind::Overloaded, Executed::No), "{error}");

@@ -17,7 +17,7 @@ use futures::{
 use rpcnet::{Client, ErrorKind, Executed, Server, ServerConfigBuilder, prelude::*, stream};
 use tokio::{
     runtime::Builder,
-    sync::{Barrier, Mutex, Notify, watch},
+    sync::{Barrier, Notify},
     task::JoinSet,
     time::timeout,
 };
@@ -31,11 +31,11 @@ use crate::common::{
 };
 
 const LARGE: usize = 250_000;
-const STALL_TIMEOUT: Duration = Duration::from_secs(2);
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns settings with memory for 32 large responses.
 fn small_memory() -> ServerConfigBuilder {
-    development().with_max_message_size(256 << 10).with_max_memory_for_messages(8 << 20)
+    development().with_max_message_size(256 << 10).with_memory_budget(8 << 20)
 }
 
 async fn server() -> Server {
@@ -101,11 +101,10 @@ fn queued_requests_leave_memory_for_their_responses() {
 
 #[test]
 fn queued_requests_leave_memory_for_their_responses_on_a_lane() {
-    serve_queued_requests(1, 60_000, |config| config.with_max_memory_per_connection(2 << 20));
+    serve_queued_requests(1, 60_000, |config| config.with_memory_budget(2 << 20));
 }
 
-/// Sends requests on `connections` connections before a handler can run, and checks that at least about a quarter of
-/// the requests succeed.
+/// Sends requests on `connections` connections before a handler can run, and checks that all of them succeed.
 fn serve_queued_requests(
     connections: usize,
     response_bytes: usize,
@@ -126,23 +125,15 @@ fn serve_queued_requests(
     // An unreleased response would keep the requests from filling the memory.
     application.block_on(common::until("all memory is released", || server.monitor().load().memory_for_messages == 0));
     let call = |client: Client| async move { client.call("fetch", vec![0; 60_000]).await };
-    let refused = || server.monitor().refusals().find(|(reason, _)| *reason == "out_of_memory").map_or(0, |(_, n)| n);
     let mut calls = Vec::new();
     for count in 1..=CALLS {
         calls.push(callers.spawn(call(clients[count % connections].clone())));
-        let has_arrived = || server.calls_in_flight() + refused() as usize == count;
+        let has_arrived = || server.calls_in_flight() == count;
         callers.block_on(common::until("the request arrives", has_arrived));
     }
-    let mut served = 0;
     for response in application.block_on(join_all(calls)) {
-        match response.expect("no panic") {
-            Ok(response) => served += usize::from(response.len() == response_bytes),
-            Err(error) => {
-                assert_eq!((error.kind(), error.executed()), (ErrorKind::Overloaded, Executed::No), "{error}")
-            }
-        }
+        assert_eq!(response.expect("no panic").expect("it has waited").len(), response_bytes);
     }
-    assert!(served > 30, "there is memory for a quarter of the calls, and {served} were served");
 }
 
 #[test]
@@ -179,7 +170,6 @@ fn small_responses_of_inline_handlers_end_the_expectation_of_large_ones() {
 
 #[test]
 fn unsent_response_of_inline_handler_counts_towards_the_memory_limit() {
-    const STALL_TIMEOUT: Duration = Duration::from_secs(1);
     let application = FrozenRuntime::new();
     let callers = Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
     let has_run = Arc::new(AtomicBool::new(false));
@@ -191,7 +181,7 @@ fn unsent_response_of_inline_handler_counts_towards_the_memory_limit() {
             Ok(vec![1_u8; request.len() * LARGE])
         }
     };
-    let config = development().with_stall_timeout(STALL_TIMEOUT).build().expect("valid");
+    let config = development().build().expect("valid");
     let builder = Server::builder(config).register("fetch", fetch);
     let server = application.block_on(builder.start()).expect("a free port");
     let client = callers.block_on(raw_client(&server));
@@ -210,8 +200,6 @@ fn unsent_response_of_inline_handler_counts_towards_the_memory_limit() {
     callers.block_on(common::until("the call is in flight", || server.calls_in_flight() == 1));
     let counts = || server.monitor().load().memory_for_messages >= LARGE;
     callers.block_on(common::until("the response counts", counts));
-    // The server has not sent the response yet, so the client does not count as stalled.
-    std::thread::sleep(2 * STALL_TIMEOUT);
     assert_eq!(application.block_on(call).expect("no panic").expect("a response").len(), LARGE);
 }
 
@@ -226,13 +214,16 @@ async fn discarded_responses_are_counted_as_refusals() {
             Ok(vec![1_u8; 90_000])
         }
     };
-    let config = development().with_max_message_size(100_000).with_max_memory_per_connection(200_000);
-    let server = Server::builder(config.build().expect("valid")).register("fetch", fetch);
+    let config = development().with_max_message_size(100_000).with_memory_budget(200_000);
+    // Each method is called once, so the server cannot expect the size of its response.
+    let methods: Vec<_> = (0..CALLS).map(|number| format!("fetch {number}")).collect();
+    let server = Server::builder(config.build().expect("valid"));
+    let server = methods.iter().fold(server, |server, method| server.register(method.clone(), fetch.clone()));
     let server = server.start().await.expect("a free port");
     let client = raw_client(&server).await;
-    let responses = join_all((0..CALLS).map(|_| client.call("fetch", ""))).await;
+    let responses = join_all(methods.iter().map(|method| client.call(method, ""))).await;
     let errors: Vec<_> = responses.into_iter().filter_map(Result::err).collect();
-    assert!(!errors.is_empty(), "there is memory for two responses");
+    assert!(!errors.is_empty(), "twice the budget holds four responses");
     for error in &errors {
         assert_eq!((error.kind(), error.executed()), (ErrorKind::Overloaded, Executed::Yes), "{error}");
     }
@@ -251,7 +242,7 @@ async fn large_items_wait_for_memory() {
             Ok(stream::iter([Ok(vec![1_u8; 90_000].into())]))
         }
     };
-    let config = development().with_max_message_size(100_000).with_max_memory_per_connection(1 << 20);
+    let config = development().with_max_message_size(100_000).with_memory_budget(1 << 20);
     let server = Server::builder(config.build().expect("valid")).register_streaming("fetch", fetch);
     let server = server.start().await.expect("a free port");
     let client = raw_client(&server).await;
@@ -276,7 +267,7 @@ async fn large_responses_to_one_client_do_not_delay_the_calls_of_another() {
             Ok(vec![])
         }
     };
-    let config = development().with_max_message_size(256 << 10).with_max_memory_for_messages(8 << 20);
+    let config = development().with_max_message_size(256 << 10).with_memory_budget(8 << 20);
     let server = Server::builder(config.build().expect("valid")).register("produce", produce).start().await;
     let server = server.expect("a free port");
     let (greedy, other) = (raw_client(&server).await, raw_client(&server).await);
@@ -337,7 +328,7 @@ fn client_with_many_calls_leaves_capacity_for_others() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_of_many_clients_wait_for_memory_instead_of_failing() {
     // Each stream can fill more than 1 MiB.
-    let server = server_with(development().with_max_memory_for_messages(8 << 20)).await;
+    let server = server_with(development().with_memory_budget(8 << 20)).await;
     let mut downloads = Vec::new();
     for _ in 0..12 {
         let client = slow_client(&server).await;
@@ -370,77 +361,46 @@ fn client_with_unread_streams_can_start_others() {
     });
 }
 
+/// Makes calls that wait for the memory of a server with [`small_memory`], until the returned tasks are dropped.
+async fn shortage(server: &Server) -> JoinSet<Result<Bytes, RpcError>> {
+    const CALLS: usize = 40;
+    let config = network::client().with_timeout(10 * STALL_TIMEOUT).build().expect("valid");
+    let client = Client::connect(server.local_addr(), config).await.expect("the server is there");
+    let call = |client: Client| async move { client.call("wait", vec![7; LARGE]).await };
+    let calls = (0..CALLS).map(|_| call(client.clone())).collect();
+    common::until("they take their share", || server.monitor().load().memory_for_messages > 4_000_000).await;
+    calls
+}
+
 #[test]
-fn client_that_reads_a_stream_slowly_stays_connected() {
+fn client_that_reads_a_stream_slowly_keeps_it_in_a_shortage() {
     network::run(async {
-        let server = server_with(development().with_stall_timeout(Duration::from_secs(1))).await;
+        let server = server().await;
+        let mut waiting = shortage(&server).await;
         let client = raw_client(&server).await;
         let mut items = client.call_streaming("endless", stream::empty()).await.expect("a stream");
-        // The client reads 200 KB per second, but QUIC reports this only after each 375 KB.
-        let mut pace = tokio::time::interval(Duration::from_millis(50));
-        for _ in 0..80 {
+        // The client reads 20 KB per second, for more than three stall timeouts.
+        let mut pace = tokio::time::interval(Duration::from_millis(500));
+        for _ in 0..200 {
             pace.tick().await;
             items.next().await.expect("endless").expect("the client reads all the time");
         }
+        assert!(waiting.try_join_next().is_none(), "the other calls still wait");
     });
 }
 
-/// Uploads 3 MB from each client at the same time. Meanwhile, each client fills its flow-control window of 1 MiB.
-/// Calls `on_last_chunk` whenever a client sends its last chunk.
-async fn upload(clients: &[Client], on_last_chunk: impl Fn() + Clone + Send + 'static) -> Vec<Result<Bytes, RpcError>> {
-    const CHUNKS: usize = 30;
-    let chunk = Bytes::from(vec![1_u8; 100_000]);
-    let chunk_at = move |number| {
-        if number == CHUNKS {
-            on_last_chunk();
-        }
-        chunk.clone()
-    };
-    let chunks = || stream::iter((1..=CHUNKS).map(chunk_at.clone()));
+/// Uploads 3 MB from each client at the same time.
+async fn upload(clients: &[Client]) -> Vec<Result<Bytes, RpcError>> {
+    let chunks = || stream::iter(vec![Bytes::from(vec![1_u8; 100_000]); 30]);
     join_all(clients.iter().map(|client| client.call_client_streaming("store", chunks()))).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn uploads_to_slow_handlers_count_only_once() {
-    let server = server_with(development().with_max_memory_for_messages(8 << 20)).await;
-    let clients = join_all((0..5).map(|_| raw_client(&server))).await;
-    for stored in upload(&clients, || ()).await {
+async fn uploads_to_slow_handlers_wait_for_memory() {
+    let server = server_with(development().with_memory_budget(8 << 20)).await;
+    let clients = join_all((0..12).map(|_| raw_client(&server))).await;
+    for stored in upload(&clients).await {
         assert_eq!(stored.expect("no client is disconnected"), "3000000");
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn uploads_to_slow_handlers_fail_without_disconnecting_the_clients() {
-    const CLIENTS: usize = 12;
-    let config = development().with_max_memory_for_messages(8 << 20);
-    // The handlers start to read when a client has sent all chunks, which it can do only if the server discards them.
-    let (has_sent_all, may_read) = watch::channel(false);
-    let may_read = Arc::new(Mutex::new(may_read));
-    let store = move |requests: Streaming<Bytes>| {
-        let may_read = Arc::clone(&may_read);
-        async move {
-            let mut may_read = may_read.lock().await;
-            may_read.wait_for(|may_read| *may_read).await.expect("the test is running");
-            count_bytes(requests).await
-        }
-    };
-    let server = Server::builder(config.build().expect("valid")).register_streaming("store", store);
-    let server = server.start().await.expect("a free port");
-    let clients = join_all((0..CLIENTS).map(|_| raw_client(&server))).await;
-    let on_last_chunk = move || has_sent_all.send_modify(|has_sent| *has_sent = true);
-    // Half of the clients start later, and only one handler reads at a time. If all clients sent at once, a busy server
-    // would lose packets, and it can free the data behind a gap only by closing the connection.
-    let (early, late) = clients.split_at(CLIENTS / 2);
-    let upload_late = async {
-        common::until("the windows are full", || server.monitor().load().memory_for_messages > 6_000_000).await;
-        upload(late, on_last_chunk.clone()).await
-    };
-    let uploads = timeout(Duration::from_secs(60), join(upload(early, on_last_chunk.clone()), upload_late));
-    let (early, late) = uploads.await.expect("all uploads end");
-    let errors: Vec<_> = early.into_iter().chain(late).filter_map(Result::err).collect();
-    assert!((1..CLIENTS).contains(&errors.len()), "there is memory for some of the uploads: {errors:?}");
-    for error in errors {
-        assert_ne!(error.kind(), ErrorKind::Connection, "{error}");
     }
 }
 
@@ -466,8 +426,8 @@ async fn fill_memory(server: &Server, requests: usize) -> JoinSet<Result<Bytes, 
 async fn upload_succeeds_while_another_address_uses_most_of_the_memory() {
     let server = server().await;
     let _calls = fill_memory(&server, 30).await;
-    let stored = upload(&[client_at("127.0.0.3", &server).await], || ()).await.remove(0);
-    assert_eq!(stored.expect("the server makes room"), "3000000");
+    let stored = upload(&[client_at("127.0.0.3", &server).await]).await.remove(0);
+    assert_eq!(stored.expect("there is memory for it"), "3000000");
 }
 
 /// A stream is slow if each item waits for the acknowledgement of the previous one.
@@ -491,7 +451,7 @@ async fn stream_is_fast_while_another_address_uses_most_of_the_memory() {
             async { Ok(items) }
         }
     };
-    let config = development().with_max_message_size(256 << 10).with_max_memory_for_messages(8 << 20);
+    let config = development().with_max_message_size(256 << 10).with_memory_budget(8 << 20);
     let server = Server::builder(config.build().expect("valid"))
         .register("wait", |_| pending::<Result<Bytes, RpcError>>())
         .register_streaming("endless", endless);
@@ -512,10 +472,10 @@ async fn stream_is_fast_while_another_address_uses_most_of_the_memory() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(macos, ignore = "macOS has only one loopback address")]
-async fn connection_at_its_own_limit_does_not_disconnect_others() {
+async fn connection_beyond_its_share_does_not_disconnect_others() {
     const CLIENTS: usize = 20;
-    let config = development().with_max_message_size(1 << 20).with_max_memory_per_connection(2 << 20);
-    let server = server_with(config.with_max_memory_for_messages(40 << 20)).await;
+    let config = development().with_max_message_size(1 << 20);
+    let server = server_with(config.with_memory_budget(40 << 20)).await;
     let mut calls = JoinSet::new();
     for _ in 0..CLIENTS {
         let client = client_at("127.0.0.2", &server).await;
@@ -525,7 +485,7 @@ async fn connection_at_its_own_limit_does_not_disconnect_others() {
     let client = client_at("127.0.0.3", &server).await;
     let chunks = || stream::iter(vec![Bytes::from(vec![1_u8; 900_000]); 3]).chain(stream::pending());
     let uploads = join_all((0..3).map(|_| client.call_client_streaming("store", chunks())));
-    // The client exceeds its limit, so its uploads may fail.
+    // These uploads never end.
     let _ = timeout(Duration::from_millis(1500), uploads).await;
     assert!(calls.try_join_next().is_none(), "no call of the others has failed");
 }
@@ -546,7 +506,7 @@ fn large_items_are_not_produced_while_earlier_ones_are_unread() {
                 Ok(stream::iter([Ok(Bytes::from(vec![1_u8; 20_000]))]).chain(large))
             }
         };
-        let config = development().with_max_message_size(256 << 10).with_max_memory_per_connection(16 << 20);
+        let config = development().with_max_message_size(256 << 10).with_memory_budget(16 << 20);
         let server = Server::builder(config.build().expect("valid"))
             .register_streaming("endless", |_| async { Ok(stream::repeat(()).map(|()| Ok(vec![1_u8; 10_000].into()))) })
             .register_streaming("fetch", fetch);
@@ -556,7 +516,7 @@ fn large_items_are_not_produced_while_earlier_ones_are_unread() {
         for _ in 0..6 {
             unread.push(client.call_streaming("endless", stream::empty()).await.expect("a stream"));
         }
-        // Streams may use a quarter of the connection's memory before they wait for the client.
+        // Streams may use a quarter of the budget before they wait for the client.
         common::until("the streams to wait", || server.monitor().load().memory_for_messages > 4 << 20).await;
         for _ in 0..CALLS {
             unread.push(client.call_streaming("fetch", stream::empty()).await.expect("a stream"));
@@ -578,7 +538,7 @@ async fn large_items_are_produced_only_when_there_is_memory() {
             Ok(stream::iter([Ok(vec![1_u8; LARGE].into())]))
         }
     };
-    let config = development().with_max_message_size(256 << 10).with_max_memory_for_messages(8 << 20);
+    let config = development().with_max_message_size(256 << 10).with_memory_budget(8 << 20);
     let server = Server::builder(config.build().expect("valid")).register_streaming("fetch", fetch);
     let server = server.start().await.expect("a free port");
     let client = raw_client(&server).await;
@@ -602,12 +562,11 @@ fn items_wait_beyond_the_stall_timeout_while_responses_are_unread() {
             let item = stream::once(async move { together.wait().await });
             async { Ok(item.map(|_| Ok(vec![1_u8; LARGE].into()))) }
         };
-        let config = development().with_max_message_size(256 << 10).with_max_memory_per_connection(1 << 20);
-        let config = config.with_stall_timeout(STALL_TIMEOUT).build().expect("valid");
+        let config = development().with_max_message_size(256 << 10).with_memory_budget(1 << 20);
+        let config = config.build().expect("valid");
         let server = Server::builder(config).register_streaming("fetch", fetch).start().await.expect("a free port");
         let client = slow_client(&server).await;
         let streams = join_all((0..CALLS).map(|_| client.call_streaming("fetch", stream::empty()))).await;
-        // A client that only leaves streams unread is disconnected after four times the timeout.
         tokio::time::sleep(STALL_TIMEOUT * 3 / 2).await;
         for item in join_all(streams.into_iter().map(async |items| items?.next().await.expect("a result"))).await {
             assert_eq!(item.expect("no stream fails").len(), LARGE);
@@ -629,12 +588,10 @@ fn last_batches_do_not_wait_forever_for_the_memory_of_other_streams() {
     });
 }
 
-/// Lets streams respond with an item of `item_bytes`, while their requests take all memory.
+/// Lets streams respond with an item of `item_bytes`, while their requests take all memory that they may.
 async fn respond_while_unread_requests_fill_the_memory(item_bytes: usize) {
     const CALLS: usize = 10;
     const REQUEST_BYTES: usize = 90_000;
-    // Each stream counts as 8 KiB.
-    const USED_BYTES: usize = CALLS * (REQUEST_BYTES + (8 << 10));
     let (started, filled) = (Arc::new(Barrier::new(CALLS)), Arc::new(Barrier::new(CALLS + 1)));
     let respond = {
         let filled = Arc::clone(&filled);
@@ -647,8 +604,8 @@ async fn respond_while_unread_requests_fill_the_memory(item_bytes: usize) {
             async { Ok(item) }
         }
     };
-    let config = development().with_max_message_size(100_000).with_max_memory_per_connection(USED_BYTES + 4096);
-    let config = config.with_stall_timeout(STALL_TIMEOUT).build().expect("valid");
+    let config = development().with_max_message_size(100_000).with_memory_budget(4 * REQUEST_BYTES);
+    let config = config.build().expect("valid");
     let server = Server::builder(config).register_streaming("respond", respond).start().await.expect("a free port");
     let client = raw_client(&server).await;
     let call = async || {
@@ -660,9 +617,8 @@ async fn respond_while_unread_requests_fill_the_memory(item_bytes: usize) {
         items.next().await.expect("a result")
     };
     let fill = async {
-        // The memory in use does not show this: data counts twice for a moment when it moves from QUIC to its request.
-        let have_arrived = || server.monitor().total_request_bytes() == (CALLS * REQUEST_BYTES) as u64;
-        common::until("the requests fill the memory", have_arrived).await;
+        // Requests that no handler awaits may take a quarter of the budget.
+        common::until("the requests fill it", || server.monitor().load().memory_for_messages >= REQUEST_BYTES).await;
         filled.wait().await;
     };
     let calls = timeout(Duration::from_secs(30), join_all((0..CALLS).map(|_| call())));
@@ -675,7 +631,7 @@ async fn respond_while_unread_requests_fill_the_memory(item_bytes: usize) {
 #[test]
 fn unread_stream_does_not_disconnect_a_busy_client() {
     network::run(async {
-        let config = development().with_stall_timeout(Duration::from_secs(1)).build().expect("valid");
+        let config = development().build().expect("valid");
         let server = Server::builder(config)
             .register("who", |_| async {
                 Ok(format!("{:?}", Context::current().and_then(|context| context.peer_addr())))
@@ -694,8 +650,8 @@ fn unread_stream_does_not_disconnect_a_busy_client() {
         let client = raw_client(&server).await;
         let connection = client.call("who", "").await.expect("a response");
         let _unread = client.call_streaming("endless", stream::empty()).await.expect("a stream");
-        // The calls last for more than seven stall timeouts.
-        let mut pace = tokio::time::interval(Duration::from_millis(50));
+        // The calls last for five stall timeouts.
+        let mut pace = tokio::time::interval(Duration::from_secs(1));
         for _ in 0..150 {
             pace.tick().await;
             assert_eq!(client.call("who", "").await.expect("a response"), connection, "it is the same connection");
@@ -703,19 +659,23 @@ fn unread_stream_does_not_disconnect_a_busy_client() {
     });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn endless_uploads_that_exceed_the_memory_are_cancelled() {
-    let config = development().with_max_message_size(256 << 10).with_max_memory_for_messages(4 << 20);
-    let ignore = |requests: Streaming<Bytes>| async move {
-        let _unread = requests;
-        Ok(stream::iter([pending::<Result<Bytes, RpcError>>().await]))
-    };
-    let server = Server::builder(config.build().expect("valid")).register_streaming("ignore", ignore);
-    let server = server.start().await.expect("a free port");
-    let client = raw_client(&server).await;
-    let chunks = stream::repeat(Bytes::from(vec![1_u8; 100_000]));
-    let uploads = (0..6).map(|_| Box::pin(client.call_client_streaming("ignore", chunks.clone())));
-    let (first, ..) = timeout(common::TEST_TIMEOUT, select_all(uploads)).await.expect("in time");
-    let error = first.expect_err("the handler never responds");
-    assert!(!matches!(error.kind(), ErrorKind::Connection | ErrorKind::DeadlineExceeded), "{error}");
+#[test]
+fn endless_uploads_that_are_not_read_wait_within_the_budget() {
+    const BUDGET_BYTES: usize = 4 << 20;
+    network::run(async {
+        let config = development().with_max_message_size(256 << 10).with_memory_budget(BUDGET_BYTES);
+        let ignore = |requests: Streaming<Bytes>| async move {
+            let _unread = requests;
+            Ok(stream::iter([pending::<Result<Bytes, RpcError>>().await]))
+        };
+        let server = Server::builder(config.build().expect("valid")).register_streaming("ignore", ignore);
+        let server = server.register("echo", |m| async { Ok(m) }).start().await.expect("a free port");
+        let client = raw_client(&server).await;
+        let chunks = stream::repeat(Bytes::from(vec![1_u8; 100_000]));
+        let mut uploads = select_all((0..6).map(|_| Box::pin(client.call_client_streaming("ignore", chunks.clone()))));
+        assert!(timeout(STALL_TIMEOUT / 2, &mut uploads).await.is_err(), "no upload ends");
+        let memory = server.monitor().load().memory_for_messages;
+        assert!((1..=BUDGET_BYTES).contains(&memory), "{memory}");
+        assert_eq!(raw_client(&server).await.call("echo", vec![7; LARGE]).await.expect("a response").len(), LARGE);
+    });
 }

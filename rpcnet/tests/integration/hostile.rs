@@ -23,13 +23,41 @@ const CALL: u8 = 0x03;
 const CLOSED_WHEN_DRAINED: u64 = 5;
 const CLOSED_FOR_PROTOCOL: u64 = 1;
 const CLOSED_FOR_NO_HELLO: u64 = 3;
-const CLOSED_FOR_UNREAD: u64 = 4;
 
-/// A hello of protocol version 1 that permits large messages (see docs/WIRE.md).
-const HELLO: [u8; 24] = hello(1, 1);
+/// A hello of protocol version 1 that permits large messages, and announces credit (see docs/WIRE.md).
+const HELLO: [u8; 28] = hello(1, 1);
 
-const fn hello(version_min: u8, version_max: u8) -> [u8; 24] {
-    [0x81, 20, 0, 0, b'r', b'p', b'c', b'n', version_min, 0, version_max, 0, 0, 16, 0, 0, 0, 0, 64, 0, 0, 0, 0, 0]
+const fn hello(version_min: u8, version_max: u8) -> [u8; 28] {
+    [
+        0x81,
+        24,
+        0,
+        0,
+        b'r',
+        b'p',
+        b'c',
+        b'n',
+        version_min,
+        0,
+        version_max,
+        0,
+        0,
+        16,
+        0,
+        0,
+        0,
+        0,
+        64,
+        0,
+        0,
+        0,
+        0,
+        0,
+        0,
+        2,
+        0,
+        0,
+    ]
 }
 
 fn frame(kind: u8, payload: &[u8]) -> Vec<u8> {
@@ -443,60 +471,53 @@ async fn client_that_ignores_the_go_away_is_refused_new_calls() {
 
 /// Limits buffers to a few megabytes.
 fn tight(config: ServerConfigBuilder) -> ServerConfigBuilder {
-    config
-        .with_max_message_size(1 << 20)
-        .with_max_memory_per_connection(BUFFER_BYTES_MAX)
-        .with_max_memory_for_messages(4 * BUFFER_BYTES_MAX)
+    config.with_max_message_size(1 << 20).with_memory_budget(BUDGET_BYTES)
 }
 
-const BUFFER_BYTES_MAX: usize = 4 << 20;
+const BUDGET_BYTES: usize = 8 << 20;
 
 /// Makes so many calls of `method` that the responses exceed the memory limit, and reads none of them.
 async fn check_unread(method: &str, calls: u32) {
-    let attacked = AttackedServer::with(|config| tight(config).with_stall_timeout(Duration::from_secs(1))).await;
+    let attacked = AttackedServer::with(tight).await;
     let (mut connection, control) = attacked.greeted().await;
     let requests: Vec<u8> = (0..calls).flat_map(|call| request_to(method, call, 0)).collect();
     let _lane = opened(&mut connection, LANE, &requests).await;
     common::until("all of them run", || attacked.server.calls_in_flight() == calls as usize).await;
     attacked.release.add_permits(calls as usize);
-    assert_eq!(close_code_unread(connection).await, CLOSED_FOR_UNREAD, "{method}");
+    let memory = || attacked.server.monitor().load().memory_for_messages;
+    common::until("the responses take its share", || memory() > BUDGET_BYTES / 4).await;
+    for _ in 0..20 {
+        attacked.honest.echo(vec![5; 100_000].into()).await.expect("memory for another client");
+        assert!(memory() <= 2 * BUDGET_BYTES, "{method}: {} bytes", memory());
+    }
+    connection.close(0_u32.into());
     drop(control);
     attacked.check_unaffected().await;
     common::until("all memory is released", || attacked.server.monitor().load().memory_for_messages == 0).await;
 }
 
-/// Like [`close_code`], but does not accept the server's streams, which contain large responses.
-async fn close_code_unread(mut connection: s2n_quic::Connection) -> u64 {
-    match connection.accept_bidirectional_stream().await {
-        Err(ConnectionError::Application { error, .. }) => error.into(),
-        other => panic!("closed by {other:?}"),
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn disconnects_client_that_never_reads_responses() {
+async fn client_that_never_reads_responses_leaves_memory_for_others() {
     check_unread("small", 1000).await;
     check_unread("large", 50).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn stalled_client_uses_only_its_share_and_is_disconnected() {
-    let attacked = AttackedServer::with(|config| tight(config).with_stall_timeout(Duration::from_secs(6))).await;
+async fn stalled_client_uses_only_its_share() {
+    let attacked = AttackedServer::with(tight).await;
     let (mut connection, control) = attacked.greeted().await;
     let part = frame(0xa0, &[1; 60_000]).repeat(12);
     let begun = [request(0), part].concat();
     let mut stalled = Vec::new();
-    for _ in 0..3 {
+    for _ in 0..12 {
         stalled.push(opened(&mut connection, CALL, &begun).await);
     }
-    common::until("they are being read", || {
-        attacked.server.monitor().load().memory_for_messages > BUFFER_BYTES_MAX / 2
-    })
-    .await;
-    let mut another = opened(&mut connection, CALL, &begun).await;
-    assert_eq!(answer(&mut another).await[8], 0x11, "overloaded");
+    let (refusal, ..) = futures::future::select_all(stalled.iter_mut().map(|stream| Box::pin(answer(stream)))).await;
+    assert_eq!(refusal[8], 0x11, "overloaded");
+    let memory = || attacked.server.monitor().load().memory_for_messages;
+    common::until("the others hold its share", || (BUDGET_BYTES / 4..BUDGET_BYTES * 3 / 4).contains(&memory())).await;
     common::connect(&attacked.server).await.echo(vec![5; 900_000].into()).await.expect("memory for another client");
-    assert_eq!(close_code(connection).await, CLOSED_FOR_UNREAD);
+    connection.close(0_u32.into());
     drop((control, stalled));
     attacked.check_unaffected().await;
     common::until("all memory is released", || attacked.server.monitor().load().memory_for_messages == 0).await;
@@ -700,7 +721,7 @@ async fn client_discards_responses_to_cancelled_calls() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn version_mismatch_error_contains_the_servers_versions() {
-    static NEWER: [u8; 24] = hello(2, 3);
+    static NEWER: [u8; 28] = hello(2, 3);
     let (addr, config, _liar) = faulty_server(&NEWER, Vec::new()).await;
     let error = ProbeClient::connect(addr, config).await.expect_err("another version");
     assert_eq!((error.kind(), error.executed()), (ErrorKind::Protocol, Executed::No));

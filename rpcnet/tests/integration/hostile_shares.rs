@@ -16,7 +16,7 @@ use futures::{
     future::{join_all, try_join_all},
 };
 use rpcnet::{CallError, ErrorKind, Executed, Identity, ServerConfigBuilder, prelude::*};
-use s2n_quic::{client::Connect, connection::Error as ConnectionError, provider::limits::Limits};
+use s2n_quic::{client::Connect, provider::limits::Limits};
 use tokio::{
     runtime::Builder,
     time::{advance, timeout},
@@ -29,7 +29,6 @@ use crate::common::{
     wire::{LANE, LARGE_CALL, RawClient, frame, message, quic_client_with_limits, request},
 };
 
-const CLOSED_FOR_UNREAD: u64 = 4;
 /// A method that returns 60,000 bytes. Each byte is 1 if the handler ran inline (on an IO thread), and 0 otherwise.
 const LARGE: &str = "large";
 const LONG: Duration = Duration::from_secs(3600);
@@ -53,19 +52,6 @@ fn narrow() -> Limits {
         .with_bidirectional_local_data_window(16 << 10)
         .and_then(|limits| limits.with_data_window(1 << 20))
         .expect("valid limits")
-}
-
-/// Returns the error with which the server closes one of the connections.
-async fn first_closed(clients: &mut [RawClient]) -> ConnectionError {
-    let accepts = clients.iter_mut().map(|client| Box::pin(client.connection.accept()));
-    let closed = futures::future::select_all(accepts);
-    let (closed, ..) = closed.await;
-    closed.expect_err("it is closed")
-}
-
-fn assert_unread(closed: &ConnectionError) {
-    let is_unread = |code: u64| code == CLOSED_FOR_UNREAD;
-    assert!(matches!(closed, ConnectionError::Application { error, .. } if is_unread((*error).into())), "{closed}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -125,9 +111,7 @@ async fn memory_of_lanes_that_are_closed_during_a_shutdown_is_released() {
 #[test]
 fn unread_responses_on_lanes_respect_the_memory_limit() {
     const LIMIT: usize = 1 << 20;
-    let limits = |config: ServerConfigBuilder| {
-        config.with_max_message_size(100_000).with_max_memory_for_messages(LIMIT).with_stall_timeout(LONG)
-    };
+    let limits = |config: ServerConfigBuilder| config.with_max_message_size(100_000).with_memory_budget(LIMIT);
     // On a real clock, a busy machine would make the handler seem slow, and it would not run inline.
     let application = FrozenRuntime::new();
     let callers = Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
@@ -148,19 +132,22 @@ fn unread_responses_on_lanes_respect_the_memory_limit() {
             }
             clients.push(client);
         }
-        assert_unread(&timeout(common::TEST_TIMEOUT, first_closed(&mut clients)).await.expect("a disconnection"));
-        until("the other responses fit", || server.monitor().load().memory_for_messages <= 2 * LIMIT).await;
+        until("calls wait for memory", || server.calls_in_flight() >= lanes.len() / 2).await;
+        assert_eq!(honest.call("echo", vec![5; 2000]).await.expect("memory for another client").len(), 2000);
+        let memory = server.monitor().load().memory_for_messages;
+        assert!((LIMIT / 2..=2 * LIMIT).contains(&memory), "{memory}");
+        drop(clients);
     });
     application.block_on(test).expect("no panic");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn memory_limit_holds_while_clients_are_disconnected_to_make_room() {
+async fn memory_stays_bounded_while_many_clients_leave_large_responses_unread() {
     const LIMIT: usize = 8 << 20;
     const CLIENTS: usize = 100;
     let identity = Identity::self_signed(["localhost"]).expect("a name");
     let config = ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone());
-    let config = config.with_io_threads(1).with_max_message_size(1 << 20).with_max_memory_for_messages(LIMIT);
+    let config = config.with_io_threads(1).with_max_message_size(1 << 20).with_memory_budget(LIMIT);
     let (service, _observer) = common::probe();
     let server = Server::builder(config.build().expect("a valid configuration")).service(service);
     let server = server.start().await.expect("a free port");
@@ -171,75 +158,19 @@ async fn memory_limit_holds_while_clients_are_disconnected_to_make_room() {
         clients.push(RawClient::greet(client.clone(), server.local_addr(), &[]).await);
     }
     for (number, client) in clients.iter_mut().enumerate() {
-        // To make room for a small response, the server disconnects a client with a large one.
         let length: u32 = if number % 4 == 3 { 200_000 } else { 1_000_000 };
         let arguments = [&b"\x81\xa6length\xce"[..], &length.to_be_bytes()].concat();
-        // The first handler continues when its client is disconnected.
+        // The first handler never ends.
         let requests = [request("Probe.wait_without_cancel", 0, &[0x80]), request("Probe.produce", 1, &arguments)];
         lanes.push(client.open(LANE, &requests.concat()).await);
     }
-    until("a client is disconnected", || server.monitor().load().connections < CLIENTS).await;
+    until("the budget is full", || server.monitor().load().memory_for_messages > LIMIT * 3 / 4).await;
     let (started, mut peak) = (Instant::now(), 0);
     while started.elapsed() < Duration::from_secs(1) {
         peak = peak.max(server.monitor().load().memory_for_messages);
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    assert!(peak < 2 * LIMIT, "{peak}");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(macos, ignore = "macOS has only one loopback address")]
-async fn blocks_address_that_repeatedly_uses_up_its_memory_and_reconnects() {
-    const LIMIT: usize = 1 << 20;
-    let limits =
-        |config: ServerConfigBuilder| config.with_max_message_size(LIMIT).with_max_memory_for_messages(2 * LIMIT);
-    let (server, _) = server(limits).await;
-    let config =
-        |host: &str| network::client().with_bind_addr(format!("{host}:0")).build().expect("a valid configuration");
-    let _other = Client::connect(server.local_addr(), config("127.0.0.3")).await.expect("the server is there");
-    let mut refused = 0;
-    while let Ok(client) = Client::connect(server.local_addr(), config("127.0.0.2")).await {
-        // A client may use half of the server's memory, which is enough for only one of these requests.
-        let wait = || client.call("wait", vec![7; LIMIT * 3 / 4]);
-        let ended = tokio::select! {
-            first = wait() => first,
-            second = wait() => second,
-        };
-        let error = ended.expect_err("there is memory for one of them");
-        assert_eq!(error.kind(), ErrorKind::Overloaded);
-        client.close().await;
-        refused += 1;
-        until("the server notices the end", || server.monitor().connections().len() == 1).await;
-        // The server blocks an address after several connections that used up their memory. If they end within 100 ms
-        // of each other, they count as one.
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
-    assert_eq!(refused, 4, "the fourth connection blocks the address");
-    Client::connect(server.local_addr(), config("127.0.0.3")).await.expect("other addresses are not blocked");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn disconnects_client_that_finishes_a_lane_without_reading_it() {
-    let (server, identity) = server(|config| config.with_stall_timeout(Duration::from_secs(1))).await;
-    let client = quic_client_with_limits(&identity, narrow());
-    let mut client = RawClient::greet(client, server.local_addr(), &[]).await;
-    let requests: Vec<u8> = (0..10).flat_map(|call| request(LARGE, call, &[])).collect();
-    let mut lane = client.open(LANE, &requests).await;
-    lane.finish();
-    // The responses on another lane count as progress, so the client does not count as stalled.
-    let mut other = client.connection.open_bidirectional_stream().await.expect("a stream");
-    other.send(Bytes::from_static(&[LANE])).await.expect("sent");
-    let makes_calls = async {
-        for call in 10.. {
-            if other.send(request("echo", call, &[5; 1200]).into()).await.is_err() || other.receive().await.is_err() {
-                break;
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    };
-    timeout(common::TEST_TIMEOUT, makes_calls).await.expect("it is disconnected");
-    assert_unread(&client.connection.accept().await.expect_err("it is closed"));
-    until("all memory is released", || server.monitor().load().memory_for_messages == 0).await;
+    assert!(peak <= 2 * LIMIT, "{peak}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,9 +1,11 @@
 //! Clients that stop sending in the middle of a request: the server counts and limits the memory that they take.
+//!
+//! The tests in `session/tests/stalls.rs` cancel them in virtual time.
 
 use std::{future::pending, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use rpcnet::{Identity, ServerConfigBuilder, prelude::*, stream};
+use rpcnet::{Identity, prelude::*, stream};
 use s2n_quic::{connection::Error as ConnectionError, provider::limits::Limits, stream::BidirectionalStream};
 use tokio::{runtime::Builder, sync::Semaphore};
 
@@ -18,10 +20,10 @@ use crate::common::{
 const CALL: u8 = 0x03;
 
 const CLOSED_FOR_PROTOCOL: u64 = 1;
-const CLOSED_FOR_UNREAD: u64 = 4;
 
 const MESSAGE_BYTES_MAX: usize = 1 << 20;
-const BUFFER_BYTES_MAX: usize = 4 << 20;
+/// The share of a single client, which is half of the budget.
+const SHARE_BYTES: usize = 4 << 20;
 
 /// The maximum payload size in bytes of a frame that contains no message data, on a call's stream.
 const HEAD_BYTES_MAX: usize = 16 * 1024;
@@ -36,23 +38,13 @@ struct AttackedServer {
 
 impl AttackedServer {
     async fn start() -> Self {
-        Self::with_stall_timeout_of(Duration::from_secs(3600)).await
-    }
-
-    /// Starts a server with a custom stall timeout.
-    async fn with_stall_timeout_of(stall_timeout: Duration) -> Self {
-        Self::with(|config| config.with_stall_timeout(stall_timeout)).await
-    }
-
-    async fn with(limits: impl FnOnce(ServerConfigBuilder) -> ServerConfigBuilder) -> Self {
         let identity = Identity::self_signed(["localhost"]).expect("a name");
         let config = ServerConfig::builder()
             .with_bind_addr("127.0.0.1:0")
             .with_identity(identity.clone())
             .with_max_message_size(MESSAGE_BYTES_MAX)
-            .with_max_memory_per_connection(BUFFER_BYTES_MAX)
-            .with_max_memory_for_messages(2 * BUFFER_BYTES_MAX);
-        let config = limits(config).build().expect("a valid configuration");
+            .with_memory_budget(2 * SHARE_BYTES);
+        let config = config.build().expect("a valid configuration");
         let release = Arc::new(Semaphore::new(0));
         let released = Arc::clone(&release);
         let server = Server::builder(config)
@@ -126,29 +118,8 @@ async fn streamed_messages_respect_the_memory_limit() {
         stream.send(&part).await;
     }
     until("two have found no room", || attacked.server.calls_in_flight() <= 6).await;
-    attacked.holds("the parts of the others", |bytes| bytes > BUFFER_BYTES_MAX / 2).await;
-    assert!(attacked.server.monitor().load().memory_for_messages <= BUFFER_BYTES_MAX);
+    attacked.holds("the parts of the others", |bytes| (part.len() / 2..=SHARE_BYTES).contains(&bytes)).await;
     client.connection.close(0_u32.into());
-    attacked.holds("nothing", |bytes| bytes == 0).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn disconnects_client_that_stalls_within_a_streamed_message() {
-    let attacked = AttackedServer::with_stall_timeout_of(Duration::from_secs(2)).await;
-    let mut client = attacked.client().await;
-    let mut streams = attacked.calls(&mut client, CALL_STREAM, "count", 1).await;
-    streams[0].send(&fragment(1000)).await;
-    assert_eq!(close_code(client).await, CLOSED_FOR_UNREAD);
-    attacked.holds("nothing", |bytes| bytes == 0).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn disconnects_client_that_stalls_within_a_request_on_a_lane() {
-    let attacked = AttackedServer::with_stall_timeout_of(Duration::from_secs(2)).await;
-    let mut client = attacked.client().await;
-    let _lane = client.open(LANE, &request("hold", 0, &[5; 60_000])[..50_000]).await;
-    attacked.holds("the start of the request", |bytes| bytes > 40_000).await;
-    assert_eq!(close_code(client).await, CLOSED_FOR_UNREAD);
     attacked.holds("nothing", |bytes| bytes == 0).await;
 }
 
@@ -158,11 +129,10 @@ async fn metadata_of_calls_in_flight_counts_towards_the_memory_for_messages() {
     // Entries with two-letter names and empty values.
     let names = (b'a'..=b'd').flat_map(|first| (b'a'..=b'p').map(move |second| [2, first, second, 0, 0]));
     let metadata: Vec<u8> = names.flatten().collect();
-    // For a stream with a single call, the server counts an additional 8 KiB.
-    for (kind, method, stream_bytes) in [(LANE, "hold", 0), (CALL, "hold", 8192), (CALL_STREAM, "late", 8192)] {
+    for (kind, method) in [(LANE, "hold"), (CALL, "hold"), (CALL_STREAM, "late")] {
         let mut client = attacked.client().await;
         let _stream = client.open(kind, &request_with_metadata(method, 0, &metadata)).await;
-        attacked.holds("the entries", |bytes| bytes > stream_bytes + 64 * 100).await;
+        attacked.holds("the entries", |bytes| bytes > 64 * 100).await;
         client.connection.close(0_u32.into());
         attacked.holds("nothing", |bytes| bytes == 0).await;
     }
@@ -173,49 +143,38 @@ async fn stream_gets_overloaded_error_when_memory_is_short() {
     let attacked = AttackedServer::start().await;
     let mut client = attacked.client().await;
     let mut streams = attacked.calls(&mut client, CALL_STREAM, "count", 6).await;
-    for stream in &mut streams[..5] {
+    for stream in &mut streams {
         stream.send(&fragment(60_000).repeat(13)).await;
     }
-    attacked.holds("most of it", |bytes| bytes > 5 * 13 * 60_000 - 1).await;
-    streams[5].send(&fragment(60_000).repeat(13)).await;
-    let (answer, _) = streams[5].read_to_end().await;
+    let answers = streams.iter_mut().map(|stream| Box::pin(stream.read_to_end()));
+    let ((answer, _), ..) = futures::future::select_all(answers).await;
     assert!(contains(&answer, "Overloaded"), "{answer:02x?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refused_stream_is_closed_even_if_the_client_does_not_read_the_refusal() {
-    const MEMORY: usize = 200_000;
-    let limits = |config: ServerConfigBuilder| {
-        let config = config.with_stall_timeout(Duration::from_secs(3600));
-        config.with_max_message_size(MEMORY / 2).with_max_memory_per_connection(MEMORY)
-    };
     // The window is smaller than a refusal.
     let window = Limits::new().with_bidirectional_local_data_window(10).expect("valid limits");
     for kind in [CALL, CALL_STREAM] {
-        let attacked = AttackedServer::with(limits).await;
+        let attacked = AttackedServer::start().await;
         let client = quic_client_with_limits(&attacked.identity, window);
         let mut client = RawClient::greet(client, attacked.server.local_addr(), &[]).await;
-        let mut streams = Vec::new();
-        // The server counts 8 KiB for each stream.
-        for _ in 0..=MEMORY / 8192 {
-            streams.push(client.open(kind, &request("late", 0, &[])).await);
-        }
-        attacked.holds("as many streams as possible", |bytes| bytes > MEMORY - 8192).await;
-        let mut refused = client.open(kind, &request("late", 0, &[])).await;
+        let mut refused = client.open(kind, &request("missing", 0, &[])).await;
         refused.until_stopped().await;
+        attacked.holds("the stream of the refusal", |bytes| bytes >= 8192).await;
+        client.connection.close(0_u32.into());
+        attacked.holds("nothing", |bytes| bytes == 0).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn client_is_not_disconnected_for_a_slow_handler() {
-    let attacked = AttackedServer::with_stall_timeout_of(Duration::from_secs(2)).await;
+async fn message_counts_until_a_slow_handler_reads_it() {
+    let attacked = AttackedServer::start().await;
     let mut client = attacked.client().await;
     let mut streams = attacked.calls(&mut client, CALL_STREAM, "late", 1).await;
     let whole = [fragment(60_000).repeat(10), message(&[5; 1000]), frame(0xa2, &[])].concat();
     streams[0].send(&whole).await;
     attacked.holds("the message", |bytes| bytes >= 601_000).await;
-    // A stalled client would be disconnected after twice the timeout.
-    tokio::time::sleep(Duration::from_secs(5)).await;
     attacked.release.add_permits(1);
     let (answer, _) = streams[0].read_to_end().await;
     assert!(contains(&answer, "601000"), "{answer:02x?}");
@@ -240,42 +199,11 @@ async fn unknown_frames_between_messages_count_towards_the_queue_limit() {
     let mostly_skipped = [frame(0x7f, &[0; HEAD_BYTES_MAX]), message(&[5])].concat();
     // This is more than QUIC buffers for a stream that is not read.
     let sent = async {
-        for _ in 0..1000 {
+        for _ in 0..2000 {
             streams[0].send(&mostly_skipped).await;
         }
     };
     assert!(tokio::time::timeout(Duration::from_secs(2), sent).await.is_err(), "the server has taken all of it");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn disconnects_client_that_stalls_before_its_request() {
-    let head = request("hold", 0, &[]);
-    let cases: [(&str, u8, &[u8]); 5] = [
-        ("no head", CALL, &[]),
-        ("a part of a head", CALL, &head[..10]),
-        ("no message", CALL, &head),
-        ("no head of a stream", CALL_STREAM, &[]),
-        ("a part of a head of a stream", CALL_STREAM, &head[..10]),
-    ];
-    let checks = cases.map(|(name, kind, bytes)| async move {
-        let attacked = AttackedServer::with_stall_timeout_of(Duration::from_secs(2)).await;
-        let mut client = attacked.client().await;
-        let _stream = client.open(kind, bytes).await;
-        assert_eq!(close_code(client).await, CLOSED_FOR_UNREAD, "{name}");
-        attacked.holds("nothing", |bytes| bytes == 0).await;
-    });
-    futures::future::join_all(checks).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn disconnects_client_that_opens_a_stream_without_data() {
-    let attacked = AttackedServer::with_stall_timeout_of(Duration::from_secs(2)).await;
-    let mut client = attacked.client().await;
-    let _silent = client.connection.open_bidirectional_stream().await.expect("a stream");
-    // A later stream shows the server that the earlier one exists.
-    let _later = attacked.calls(&mut client, CALL_STREAM, "count", 1).await;
-    assert_eq!(close_code(client).await, CLOSED_FOR_UNREAD);
-    attacked.holds("nothing", |bytes| bytes == 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -308,7 +236,7 @@ async fn open_silent_streams(client: &mut RawClient, streams: usize) -> Vec<Bidi
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(macos, ignore = "macOS has only one loopback address")]
-async fn memory_shortage_disconnects_only_clients_of_the_greedy_address() {
+async fn silent_streams_of_a_greedy_address_leave_memory_for_others() {
     let attacked = AttackedServer::start().await;
     let addr = attacked.server.local_addr();
     let mut honest = RawClient::connect_from("127.0.0.2", addr, &attacked.identity).await;
@@ -316,18 +244,16 @@ async fn memory_shortage_disconnects_only_clients_of_the_greedy_address() {
     call.send(&fragment(60_000).repeat(5)).await;
     attacked.holds("a part of a message", |bytes| bytes > 250_000).await;
     let mut greedy = Vec::new();
-    loop {
+    // These streams would take almost twice the budget.
+    for _ in 0..20 {
         let mut client = attacked.client().await;
         let streams = open_silent_streams(&mut client, 90).await;
         greedy.push((client, streams));
-        let mut accepts = greedy.iter_mut().map(|(client, _)| Box::pin(client.connection.accept())).collect::<Vec<_>>();
-        let closed = futures::future::select_all(&mut accepts);
-        if tokio::time::timeout(Duration::from_millis(20), closed).await.is_ok() {
-            break;
-        }
     }
+    attacked.holds("many streams", |bytes| bytes > SHARE_BYTES / 4).await;
     call.send(&[frame(0xa1, &[5; 10]), frame(0xa2, &[])].concat()).await;
     assert!(contains(&call.read_to_end().await.0, "300010"));
+    assert!(attacked.server.monitor().load().memory_for_messages <= SHARE_BYTES);
 }
 
 #[test]

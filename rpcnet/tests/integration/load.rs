@@ -143,8 +143,8 @@ async fn large_responses_also_cause_load_reports() {
 async fn no_load_reports_without_request() {
     let mut stage = stage().await;
     let _other = stage.occupy(3).await;
-    // The three cases are a hello without the field for flags, one without any flags, and one with unknown flags.
-    for flags in [&[][..], &[0; 4], &0xfffe_u32.to_le_bytes()] {
+    // The cases are a hello with only credit, and one with unknown flags.
+    for flags in [&[][..], &0xfffe_u32.to_le_bytes()] {
         let (_client, mut lane) = stage.lane(flags).await;
         let requests = [request("echo", 0, b"hi"), request("echo", 1, b"ho")].concat();
         let expected = [response(0, b"hi"), response(1, b"ho")].concat();

@@ -211,7 +211,7 @@ async fn calls_that_wait_for_a_thread_do_not_overrun_the_memory_for_responses() 
         async { Ok(vec![7_u8; LARGE]) }
     };
     // There is memory for three responses.
-    let config = development().with_max_message_size(100_000).with_max_memory_for_messages(300_000);
+    let config = development().with_max_message_size(100_000).with_memory_budget(300_000);
     let server = application.start(Server::builder(config.build().expect("valid")).register("fetch", fetch)).await;
     let proxy = Proxy::to(server.local_addr());
     let client = common::raw_client_over(&proxy, network::client()).await;

@@ -89,26 +89,62 @@ async fn data_after_a_gap_counts_towards_the_memory_for_messages_until_the_clien
     until("all memory is released", || server.monitor().load().memory_for_messages == 0).await;
 }
 
+/// Starts a server whose budget is less than half of the memory that [`client_with_gaps`] takes.
+async fn small_server() -> (Server, Identity) {
+    let identity = Identity::self_signed(["localhost"]).expect("a name");
+    let config =
+        development().with_identity(identity.clone()).with_max_message_size(100_000).with_memory_budget(300_000);
+    let server = Server::builder(config.build().expect("valid")).register("echo", |m| async { Ok(m) }).start().await;
+    (server.expect("a free port"), identity)
+}
+
+/// Exchanges hellos, and then sends single bytes up to 750 kB ahead of the reader.
+async fn client_with_gaps(server: &Server, identity: &Identity) -> wire::RawClient {
+    let packets_left = Arc::new(AtomicU32::new(0));
+    let fragments = FragmentStreams { packets_left: Arc::clone(&packets_left), next: 0, step: 250_000, end: 1_000_000 };
+    let mut client =
+        wire::RawClient::greet(wire::quic_client_with(fragments, identity), server.local_addr(), &[]).await;
+    packets_left.store(1, Ordering::Relaxed);
+    client.connection.ping().expect("it is open");
+    client
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_client_with_gaps_when_memory_is_short() {
-    let config = development().with_max_message_size(100_000).with_max_memory_for_messages(400_000);
-    let (_server, connection) = attacked(config, 1, 250_000, 1_000_000).await;
-    assert_unread(&closed(connection).await);
+    let (server, identity) = small_server().await;
+    let _first = client_with_gaps(&server, &identity).await;
+    until("its data is held", || server.monitor().load().memory_for_messages > 700_000).await;
+    assert_unread(&closed(client_with_gaps(&server, &identity).await.connection).await);
+    assert!(server.monitor().load().memory_for_messages < 1_000_000);
+    assert_eq!(common::raw_client(&server).await.call("echo", "here").await.expect("a response"), "here");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(macos, ignore = "macOS has only one loopback address")]
+async fn blocks_address_that_repeatedly_exceeds_the_memory_and_reconnects() {
+    let (server, identity) = small_server().await;
+    let connect = async |host: &str| {
+        let config = ClientConfig::development().with_bind_addr(format!("{host}:0"));
+        Client::connect(server.local_addr(), config.build().expect("valid")).await
+    };
+    let _other = connect("127.0.0.3").await.expect("the server is there");
+    let _first = client_with_gaps(&server, &identity).await;
+    until("its data is held", || server.monitor().load().memory_for_messages > 700_000).await;
+    for _ in 0..4 {
+        assert_unread(&closed(client_with_gaps(&server, &identity).await.connection).await);
+        until("the server notices the end", || server.monitor().connections().len() == 2).await;
+        // Connections that end within 100 ms of each other count as one.
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    assert!(connect("127.0.0.1").await.is_err(), "the fourth connection blocks the address");
+    connect("127.0.0.3").await.expect("other addresses are not blocked");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_client_that_never_closes_a_gap() {
-    let identity = Identity::self_signed(["localhost"]).expect("a name");
-    let config = development().with_identity(identity.clone()).with_stall_timeout(Duration::from_secs(1));
-    let server = Server::builder(config.build().expect("valid")).register("echo", |m| async { Ok(m) }).start().await;
-    let server = server.expect("a free port");
-    let packets_left = Arc::new(AtomicU32::new(0));
-    let fragments = FragmentStreams { packets_left: Arc::clone(&packets_left), next: 0, step: 250_000, end: 1_000_000 };
-    let client = wire::quic_client_with(fragments, &identity);
-    let mut client = wire::RawClient::greet(client, server.local_addr(), &[]).await;
-    packets_left.store(1, Ordering::Relaxed);
-    client.connection.ping().expect("it is open");
-    assert_unread(&closed(client.connection).await);
+    // Only real QUIC has gaps, so this test takes the stall timeout in real time.
+    let (server, identity) = small_server().await;
+    assert_unread(&closed(client_with_gaps(&server, &identity).await.connection).await);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -120,7 +156,7 @@ async fn client_disconnects_from_a_server_that_fragments_its_streams() {
     let serving = tokio::spawn(async move {
         let mut connection = server.accept().await.expect("a connection");
         let mut control = connection.accept_bidirectional_stream().await.expect("a connection").expect("a stream");
-        control.send([&[0x81, 20, 0, 0][..], &wire::hello(1, 1)].concat().into()).await.expect("sent");
+        control.send(wire::frame(0x81, &wire::hello(1, 1)).into()).await.expect("sent");
         packets_left.store(u32::MAX, Ordering::Relaxed);
         closed(connection).await
     });

@@ -207,26 +207,30 @@ fn wait_for_ready_waits_for_an_unreachable_worker() {
 async fn calls_whose_response_was_discarded_are_not_repeated() {
     const CALLS: usize = 16;
     let runs = watch::Sender::new([0; CALLS]);
+    // Each method is called once, so a server cannot expect the size of its response.
+    let methods: Vec<_> = (0..CALLS).map(|number| format!("Work.large{number}")).collect();
     let mut servers = Vec::new();
     for _ in 0..2 {
-        // The server has room for two of the responses.
-        let config = network::server().with_max_memory_for_messages(8 * 1024 * 1024).build().expect("valid");
+        // Twice the budget holds four of the responses.
+        let config = network::server().with_memory_budget(8 * 1024 * 1024).build().expect("valid");
         let runs = runs.clone();
-        let server = Server::builder(config).register("Work.large", move |call| {
+        let large = move |call: bytes::Bytes| {
             runs.send_modify(|runs| runs[usize::from(call[0])] += 1);
             let mut runs = runs.subscribe();
             async move {
                 let all_run = runs.wait_for(|runs| runs.iter().all(|runs| *runs > 0)).await;
                 all_run.map(|_| vec![0; 4_000_000]).map_err(|_| RpcError::application("the test has ended"))
             }
-        });
+        };
+        let server =
+            methods.iter().fold(Server::builder(config), |server, name| server.register(name.clone(), large.clone()));
         servers.push(server.start().await.expect("a free port"));
     }
     let workers = StaticWorkers::new(servers.iter().map(|server| WorkerInfo::at(server.local_addr())));
     let cluster = ClusterClient::new(workers, client_config());
     let channel = cluster.channel("");
     within("connections", channel.wait_for_workers(2)).await.expect("a valid filter");
-    let calls = join_all((0..CALLS as u8).map(|number| channel.call("Work.large", vec![number])));
+    let calls = join_all(methods.iter().zip(0_u8..).map(|(name, number)| channel.call(name, vec![number])));
     let errors: Vec<_> = within("responses", calls).await.into_iter().filter_map(Result::err).collect();
     assert!(!errors.is_empty(), "no response was discarded");
     for error in errors {

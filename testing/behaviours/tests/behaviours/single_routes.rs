@@ -68,7 +68,7 @@ impl Director {
             .with_calls_to_clients(true)
             .with_max_message_size(MESSAGE_BYTES_MAX)
             .with_connection_window_size(WINDOW_BYTES)
-            .with_max_memory_for_messages(MEMORY_BYTES);
+            .with_memory_budget(MEMORY_BYTES);
         let server = Server::builder(config.build().expect("valid settings")).service(workers.service());
         let config = queue(rpcnet::ClientConfig::development()).build().expect("valid settings");
         let channel = ClusterClient::new(workers, config).channel("");
@@ -145,7 +145,7 @@ async fn model_without_workers_leaves_room_in_the_queue_for_another() {
 }
 
 #[tokio::test]
-async fn queue_holds_its_bytes_beyond_the_memory_of_the_server() {
+async fn queued_requests_beyond_the_budget_wait_for_a_worker() {
     const CALLS: usize = 20;
     // Requests on a lane, and on streams of their own.
     for size in [60_000, 100_000] {
@@ -168,13 +168,13 @@ async fn queue_holds_its_bytes_beyond_the_memory_of_the_server() {
 }
 
 #[tokio::test]
-async fn burst_of_large_requests_reaches_the_queue() {
+async fn burst_of_large_requests_waits_for_a_worker() {
     const CALLS: usize = 16;
     const SIZE: usize = 120_000;
     let mut director = Director::start(|config| config.with_wait_for_ready(true)).await;
     let client = ModelsClient::new(director.connect().await).with_timeout(settings::PATIENCE);
     let burst = tokio::spawn(try_join_all((0..CALLS).map(|_| client.run(vec![0; SIZE].into(), "cold".into()))));
-    until(|| burst.is_finished() || director.server.monitor().load().memory_for_messages >= CALLS * SIZE).await;
+    until(|| burst.is_finished() || director.server.monitor().load().calls_in_flight >= CALLS).await;
     director.add("cold-1", "cold").await;
     burst.await.expect("no panic").expect("room in the queue");
 }
