@@ -33,7 +33,7 @@ pub(crate) trait ClientMemory: Send + Sync {
     fn refuse(&self, bytes: usize) -> RpcError;
 
     /// Begins to wait for the memory of a stream's decoded value, and counts `kept_bytes` of its message meanwhile.
-    /// Returns `None` if the server refuses calls instead, or has no room for the message.
+    /// Returns `None` if the server has no room for the message.
     fn wait_to_decode(self: Arc<Self>, kept_bytes: usize) -> Option<Box<dyn DecodingWait>>;
 
     /// Returns how deeply the values of a request may be nested.

@@ -1,6 +1,6 @@
 //! Validates the limits of a server.
 
-use super::limits::{CALL_TIMEOUT, CALLS_PER_CONNECTION, COUNT, MESSAGE_BYTES, TIMEOUT, in_range};
+use super::limits::{CALL_TIMEOUT, CALLS_PER_CONNECTION, COUNT, MESSAGE_BYTES, in_range};
 use crate::{ConfigError, limits::ServerLimits, wire::DEPTH};
 
 impl ServerLimits {
@@ -11,16 +11,12 @@ impl ServerLimits {
         in_range("with_max_concurrent_calls", self.max_calls(), COUNT)?;
         in_range("with_max_connections", self.max_connections, COUNT)?;
         in_range("with_max_concurrent_handshakes", self.handshakes_in_flight_max, COUNT)?;
-        in_range("with_stall_timeout", self.stall_timeout(), TIMEOUT)?;
         super::limits::optional_in_range("with_max_unary_timeout", self.timeout_max, CALL_TIMEOUT)?;
-        // New requests may use half of the limit. That half must be large enough for a request of the maximum size.
-        let least = 2 * self.message_bytes_max();
-        if let Some(budget) = self.memory_budget {
-            in_range("with_memory_budget", budget, least..=usize::MAX)?;
-        }
-        let most = self.buffer_bytes_max();
-        in_range("with_max_memory_for_messages", most, least..=usize::MAX)?;
-        in_range("with_max_memory_per_connection", self.buffer_bytes_per_connection_max(), least..=most)
+        super::limits::optional_in_range(
+            "with_memory_budget",
+            self.memory_budget,
+            self.memory_budget_min()..=usize::MAX,
+        )
     }
 }
 

@@ -47,7 +47,7 @@ impl ResponseMemory {
     /// Waits until a handler that has not been polled yet may start.
     #[inline]
     pub(super) fn poll_start(&mut self, call: Responding<'_>, cx: &task::Context<'_>) -> Poll<()> {
-        let expected = call.share.expected_response(call.size);
+        let expected = call.size.expected();
         if expected == 0 && self.0.is_none() {
             return Poll::Ready(());
         }

@@ -198,7 +198,7 @@ impl Gate {
         };
         // A call must have its slot, and the memory for a large response, before its handler starts. While
         // memory is short, that holds for each response that counts.
-        let is_large = |share: &Arc<Share>| match share.expected_response(&route.response_size) {
+        let is_large = |share: &Arc<Share>| match route.response_size.expected() {
             0 => false,
             bytes => bytes > LANE_MESSAGE_BYTES_MAX || share.is_contended(),
         };

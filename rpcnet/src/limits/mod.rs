@@ -22,10 +22,10 @@ pub use slots::Slot;
 #[cfg(not(browser))]
 pub(crate) use accounts::{
     Accounts, Activity, ArrivingMessage, BURST_TIME_MAX, CHECK_INTERVAL, CallCharge, CallState, Charge, Claimant,
-    Client, CountedConnection, DECODING_PAUSE, Exemption, MemoryReservation, PacketBudget, PacketMemory, Precedence,
-    Refusal, Resource, ResponseSize, SMALL_MESSAGE_BYTES, STALL_CHECKS, STREAM_BYTES, Scarce, Scheduler, ServerLimits,
-    Share, StreamBudget, TransferredBytes, UnacceptedStreams, Until, Use, WatchedCall, likely_bytes,
-    memory_for_at_most, memory_on_lane, out_of_memory,
+    Client, CountedConnection, DECODING_PAUSE, Exemption, MemoryReservation, PROGRESS_BYTES_MIN, PacketBudget,
+    PacketMemory, Precedence, Refusal, Resource, ResponseSize, SMALL_MESSAGE_BYTES, STALL_TIMEOUT, STREAM_BYTES,
+    Scheduler, ServerLimits, Share, StreamBudget, TransferredBytes, UnacceptedStreams, Until, Use, WatchedCall,
+    likely_bytes, memory_for_at_most, memory_on_lane, out_of_memory,
 };
 pub(crate) use slots::{
     Borrower, CHECK_INTERVAL as SLOT_CHECK_INTERVAL, Claim, Holder, Occupants, Pool, SlotUse, StreamCall,

@@ -20,7 +20,6 @@ fn warning(limits: &ServerLimits, connection: &ConnectionSettings, limit: u64) -
     let budget = limits.buffer_bytes_max() as u64;
     // The responses of clients have a budget of their own.
     let factor = PEAK_FACTOR * if connection.is_duplex { 2 } else { 1 };
-    let setting = limits.memory_setting_with_variable();
     let peak = budget.saturating_mul(factor);
     let [peak_mib, limit_mib, fitting_mib] = [peak, limit, limit / factor].map(|bytes| bytes / MIB);
     // A budget must hold two messages.
@@ -31,7 +30,8 @@ fn warning(limits: &ServerLimits, connection: &ConnectionSettings, limit: u64) -
     (peak > limit).then(|| {
         format!(
             "the server may be killed under load: messages can take {peak_mib} MiB, but its cgroup has {limit_mib} MiB; \
-             lower {setting} to at most {fitting_mib} MiB{messages}, or raise the container's limit"
+             lower `with_memory_budget` (RPCNET_SERVER_MEMORY_BUDGET) to at most {fitting_mib} MiB{messages}, or \
+             raise the container's limit"
         )
     })
 }
@@ -73,7 +73,5 @@ mod tests {
         assert_eq!(warning_for(ServerConfig::development().with_memory_budget(85 << 20), 256), None);
         let text = warning_for(ServerConfig::development().with_max_message_size(64 << 20), 256);
         assert!(text.is_some_and(|text| text.contains("with_max_message_size")));
-        let text = warning_for(ServerConfig::development().with_max_memory_for_messages(1 << 30), 512);
-        assert!(text.is_some_and(|text| text.contains("with_max_memory_for_messages")));
     }
 }

@@ -250,8 +250,6 @@ async fn no_setter_panics_with_zero_or_its_maximum() {
             with_max_connection_age: Duration,
             with_max_connections: usize,
             with_max_depth: u16,
-            with_max_memory_for_messages: usize,
-            with_max_memory_per_connection: usize,
             with_max_message_size: usize,
             with_max_mtu: u16,
             with_max_streaming_calls_per_connection: u32,
@@ -259,11 +257,9 @@ async fn no_setter_panics_with_zero_or_its_maximum() {
             with_max_unary_timeout: Duration,
             with_memory_budget: usize,
             with_silence_timeout: Duration,
-            with_stall_timeout: Duration,
             with_stream_window_size: u32,
             with_stuck_after: Duration,
             with_unix_socket_mode: u32,
-            both_maxima: usize => |it, bytes| it.with_max_memory_for_messages(bytes).with_max_memory_per_connection(bytes),
         }
         client {
             with_busy_polling: Duration,

@@ -33,12 +33,13 @@ macro_rules! section {
             super::connection::with_feature!("tcp", "tcp_fallback", |builder, value| {
                 Ok(builder.with_tcp_fallback(value.parse()?))
             }),
+            // The smallest budget of a server depends on this key.
+            ("max_message_size", |builder, value| Ok(builder.with_max_message_size(value.bytes()?))),
             $($own,)*
             // These keys are only listed here. The function `load` passes their values to the builder.
             ("cert", |builder, _| Ok(builder)),
             ("key", |builder, _| Ok(builder)),
             ("bind_addr", |builder, value| Ok(builder.with_bind_addr(value.string()?))),
-            ("max_message_size", |builder, value| Ok(builder.with_max_message_size(value.bytes()?))),
             ("max_depth", |builder, value| Ok(builder.with_max_depth(value.parse()?))),
             ("idle_timeout", |builder, value| Ok(builder.with_idle_timeout(value.duration()?))),
             ("silence_timeout", |builder, value| Ok(builder.with_silence_timeout(value.duration()?))),

@@ -72,7 +72,6 @@ section! { "server", ServerConfig, ServerConfigBuilder, [
     ("stream_dismissal", |builder, value| Ok(builder.with_stream_dismissal(value.parse()?))),
     ("handshake_timeout", |builder, value| Ok(builder.with_handshake_timeout(value.duration()?))),
     ("stuck_after", |builder, value| Ok(builder.with_stuck_after(value.duration()?))),
-    ("stall_timeout", |builder, value| Ok(builder.with_stall_timeout(value.duration()?))),
     ("max_unary_timeout", |builder, value| Ok(builder.with_max_unary_timeout(value.duration()?))),
     ("max_unary_calls_per_connection", |builder, value| {
         Ok(builder.with_max_unary_calls_per_connection(value.parse()?))
@@ -80,10 +79,24 @@ section! { "server", ServerConfig, ServerConfigBuilder, [
     ("max_concurrent_calls", |builder, value| Ok(builder.with_max_concurrent_calls(value.parse()?))),
     ("max_connections", |builder, value| Ok(builder.with_max_connections(value.parse()?))),
     ("max_concurrent_handshakes", |builder, value| Ok(builder.with_max_concurrent_handshakes(value.parse()?))),
+    // Files and variables of earlier releases have the next three keys. `memory_budget` follows, and so wins.
+    ("stall_timeout", |builder, value| value.duration().map(|_| ignoring("stall_timeout", builder))),
+    ("max_memory_per_connection", |builder, value| {
+        value.bytes::<usize>().map(|_| ignoring("max_memory_per_connection", builder))
+    }),
+    ("max_memory_for_messages", |builder, value| {
+        tracing::warn!("the server's setting `max_memory_for_messages` is now `memory_budget`: rename it");
+        let least = builder.limits.memory_budget_min();
+        Ok(builder.with_memory_budget(least.max(value.bytes()?)))
+    }),
     ("memory_budget", |builder, value| Ok(builder.with_memory_budget(value.bytes()?))),
-    ("max_memory_for_messages", |builder, value| Ok(builder.with_max_memory_for_messages(value.bytes()?))),
-    ("max_memory_per_connection", |builder, value| Ok(builder.with_max_memory_per_connection(value.bytes()?))),
 ]}
+
+/// Warns of a key that has no effect.
+fn ignoring(key: &str, builder: ServerConfigBuilder) -> ServerConfigBuilder {
+    tracing::warn!("the server's setting `{key}` has no effect, because clients wait for `memory_budget`: remove it");
+    builder
+}
 
 /// Parses the permissions of a file, which are octal with or without a prefix.
 #[cfg(feature = "tcp")]

@@ -147,11 +147,31 @@ fn paths_are_relative_to_the_file() {
 }
 
 #[cfg(feature = "websocket")]
+/// The keys that only files of earlier releases have.
+const FORMER_MEMORY_KEYS: [&str; 3] = ["stall_timeout", "max_memory_per_connection", "max_memory_for_messages"];
+
+#[test]
+fn former_maximum_of_memory_becomes_the_budget() {
+    let budget_mib = |keys: &str, variables: &[(&str, &str)]| {
+        let file =
+            format!("[server]\ndevelopment = true\nstall_timeout = '1s'\nmax_memory_per_connection = '1 B'\n{keys}");
+        let config = server::load(&input(&file, variables)).expect("known keys").build().expect("valid");
+        config.settings().limits.memory_budget.map(|bytes| bytes >> 20)
+    };
+    let variable = [("RPCNET_SERVER_MAX_MEMORY_FOR_MESSAGES", "32 MiB")];
+    assert_eq!(budget_mib("", &[]), None);
+    assert_eq!(budget_mib("max_memory_for_messages = '64 MiB'", &[]), Some(64));
+    assert_eq!(budget_mib("", &variable), Some(32));
+    assert_eq!(budget_mib("memory_budget = '16 MiB'", &variable), Some(16));
+    assert_eq!(budget_mib("max_message_size = '50 MiB'", &variable), Some(100), "the smallest valid budget");
+}
+
 #[test]
 fn the_example_in_the_book_has_every_key() {
     fn check<B>(section: &Section<B>, input: &Input) {
         let settings = section.read(input).expect("valid keys");
-        let missing: Vec<_> = section.keys.iter().filter(|(key, _)| !settings.contains(key)).collect();
+        let keys = section.keys.iter().filter(|(key, _)| !FORMER_MEMORY_KEYS.contains(key));
+        let missing: Vec<_> = keys.filter(|(key, _)| !settings.contains(key)).collect();
         assert!(missing.is_empty(), "[{}] {missing:?}", section.name);
     }
     let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../book/src/rpcnet.toml");

@@ -18,7 +18,7 @@ use crate::{
     call::{CancelHandle, Link, PeerKey},
     channel::{LocalStream, StreamMeter},
     dispatch::Host,
-    limits::{MemoryReservation, Share, Until},
+    limits::{MemoryReservation, Share, Use},
     sys::spawn_on,
     wire::{CloseCode, Status},
 };
@@ -131,8 +131,7 @@ impl StreamMeter for MeteredStream {
         if bytes > bytes_max {
             return Err(RpcError::request_too_large(bytes, bytes_max));
         }
-        let mut memory = MemoryReservation::new(&self.share, Until::Processed);
-        memory.count_local_items(bytes + queued)?;
+        let memory = MemoryReservation::of_server(&self.share, Use::Ahead, bytes + queued);
         self.session.count_bytes(bytes, 0);
         Ok(Box::new(memory))
     }

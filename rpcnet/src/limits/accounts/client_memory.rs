@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{
     Charge, Claimant, Exemption, MemoryReservation, Resource, SMALL_MESSAGE_BYTES, Share, Until, Use,
     decoding::{DecodedRequest, UndecodedMessage},
-    memory::{Cover, WhenFull},
+    memory::Cover,
     out_of_memory,
 };
 use crate::{
@@ -41,13 +41,11 @@ impl ClientMemory for Share {
         // Waiting for memory costs a round trip. Few calls need no such care, even if all responses have the maximum size.
         let calls_max = limits.buffer_bytes_max() / 2 / limits.message_bytes_max();
         let has_many_calls = self.accounts.total(Resource::Calls) > calls_max;
-        self.is_contended() || has_many_calls && limits.when_full() == WhenFull::Wait
+        self.is_contended() || has_many_calls
     }
 
     fn wait_to_decode(self: Arc<Self>, kept_bytes: usize) -> Option<Box<dyn DecodingWait>> {
-        let wait =
-            (self.limits().when_full() == WhenFull::Wait).then(|| UndecodedMessage::new(&self, kept_bytes))??;
-        Some(Box::new(wait))
+        Some(Box::new(UndecodedMessage::new(&self, kept_bytes)?))
     }
 
     fn depth_max(&self) -> u16 {
@@ -58,13 +56,10 @@ impl ClientMemory for Share {
         // Other calls nearly always use some memory, so a request that needs almost the whole share never fits.
         if self.limits().permits_decoded(bytes + bytes / 8) {
             self.count_refusal();
-            return out_of_memory(self);
+            return out_of_memory();
         }
-        self.note_incident_if_refusing();
-        let message = format!(
-            "the decoded request needs more memory than a client may use: send it in parts, or increase the server's {}",
-            self.limits().memory_settings()
-        );
+        let message = "the decoded request needs more memory than a client may use: send it in parts, or increase the \
+                       server's `with_memory_budget`";
         RpcError::new(ErrorKind::MessageTooLarge, Executed::Maybe, message)
     }
 }

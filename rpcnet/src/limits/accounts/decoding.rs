@@ -9,7 +9,7 @@ use std::{
 
 use tokio::time::{Instant, Sleep, sleep};
 
-use super::{MemoryReservation, Share, Until, Use, fair_share::Purpose};
+use super::{MemoryReservation, STALL_TIMEOUT, Share, Until, Use};
 use crate::call::{ByteBudget, DecodingWait};
 
 /// The pause between two attempts of a call whose metadata or decoded value does not fit.
@@ -32,8 +32,7 @@ impl ByteBudget for DecodedRequest {
     fn resize(&mut self, bytes: usize) -> bool {
         let memory = &mut self.memory;
         self.has_room = memory.share().limits().permits_decoded(bytes)
-            && (memory.resize_if(Use::Overhead, bytes, |standing, more| standing.allows_decoded(more))
-                || memory.resize_by_eviction(Use::Overhead, Purpose::Existing, bytes));
+            && memory.resize_if(Use::Overhead, bytes, |standing, more| standing.allows_decoded(more));
         self.has_room
     }
 }
@@ -76,6 +75,6 @@ impl DecodingWait for UndecodedMessage {
         if released_values != self.released_values {
             (self.released_values, self.moved_at) = (released_values, now);
         }
-        Poll::Ready(now - self.moved_at < share.limits().stall_timeout())
+        Poll::Ready(now - self.moved_at < STALL_TIMEOUT)
     }
 }

@@ -1,9 +1,7 @@
-//! Disconnects the client that has the most calls, or uses the most of a maximum of memory that the user has set, when
-//! there is no room for another client.
+//! Disconnects the client that has the most calls when there is no room for the call of another client.
 //!
-//! Fair shares shrink as clients connect, but clients keep the memory and calls that they already use. Without
-//! eviction, clients that connect one after the other and never read, or make calls that never end, could leave almost
-//! nothing for the next one.
+//! Fair shares shrink as clients connect, but clients keep the calls that they already have. Without eviction, clients
+//! that connect one after the other and make calls that never end could leave almost nothing for the next one.
 
 use std::{
     sync::{Arc, Weak},
@@ -22,13 +20,6 @@ use crate::{
     call::{Link, PeerKey},
 };
 
-/// A resource for which clients are evicted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Scarce {
-    Memory,
-    Calls,
-}
-
 /// A connection, as the lists of a server see it.
 pub(crate) trait Client: Send + Sync {
     fn link(&self) -> &dyn Link;
@@ -37,8 +28,8 @@ pub(crate) trait Client: Send + Sync {
 
     fn activity(&self) -> &super::Activity;
 
-    /// Returns the amount that counts towards the limit.
-    fn charged(&self, resource: Scarce) -> LimitUsage;
+    /// Returns the calls in flight.
+    fn calls(&self) -> LimitUsage;
 
     /// Returns the memory of the connection, including the part that another limit covers.
     fn memory_held(&self) -> usize;
@@ -48,9 +39,6 @@ pub(crate) trait Client: Send + Sync {
 
     /// Closes the connection, and logs the reason.
     fn evict(&self, reason: &'static str);
-
-    /// Frees most of the `counted` bytes that the connection was found to use.
-    fn free_memory(&self, counted: usize);
 }
 
 /// The connections of a server, including some that have ended.
@@ -60,17 +48,16 @@ pub(crate) struct Clients(Mutex<EvictionState>);
 #[derive(Default)]
 struct EvictionState {
     all: Vec<Weak<dyn Client>>,
-    /// The last search for each [`Scarce`] resource.
-    searches: [Option<Search>; 2],
+    last_search: Option<Search>,
 }
 
 /// The result of a search for the largest client.
 struct Search {
     at: Instant,
     largest: Weak<dyn Client>,
-    /// The amount of the resource that each site uses.
+    /// The calls of each site.
     sites: Amounts,
-    /// The amount that disconnected clients will release when their handlers have ended.
+    /// The calls that disconnected clients will release when their handlers have ended.
     closing: usize,
 }
 
@@ -88,23 +75,16 @@ impl Clients {
         all.iter().filter_map(Weak::upgrade).collect()
     }
 
-    /// Disconnects the client that uses the most memory or calls, to make room for a request of the peer `own`. Does
-    /// nothing unless the largest client uses more than four times as much. Returns whether some of the resource will
-    /// be free soon.
+    /// Disconnects the client that has the most calls, to make room for a call of the peer `own`. Does nothing unless
+    /// that client has more than four times as many. Returns whether there will be room soon.
     ///
-    /// `usage` includes the requested amount. `is_fair` returns whether a usage is permitted.
+    /// `usage` includes the new call. `is_fair` returns whether a usage is permitted.
     #[cold]
-    pub(super) fn make_room(
-        &self,
-        own: PeerKey,
-        usage: LimitUsage,
-        resource: Scarce,
-        is_fair: impl FnOnce(LimitUsage) -> bool,
-    ) -> bool {
+    pub(super) fn make_room(&self, own: PeerKey, usage: LimitUsage, is_fair: impl FnOnce(LimitUsage) -> bool) -> bool {
         let mut state = self.0.lock();
-        let Some((largest, search)) = state.largest(resource) else { return false };
+        let Some((largest, search)) = state.largest() else { return false };
         let key = largest.link().peer_key();
-        let counted = largest.charged(resource);
+        let counted = largest.calls();
         let of_site = |key: PeerKey| search.sites.get(&key.site()).copied().unwrap_or_default();
         // Compares the totals of the clients' peers or sites, unless these are the same. Otherwise, a client with many
         // small connections could cause the disconnection of unrelated clients.
@@ -123,36 +103,29 @@ impl Clients {
         if closing > 0 && is_fair(remaining) || largest.evicted_at().is_some() {
             return true;
         }
-        let little = if resource == Scarce::Memory { LITTLE_BYTES } else { CALLS_GUARANTEED };
-        if most <= 4 * asked.max(little) {
+        if most <= 4 * asked.max(CALLS_GUARANTEED) {
             return false;
         }
-        if resource == Scarce::Calls {
-            largest.evict("client disconnected: the server is at its limit of calls, and this client has the most");
-        } else {
-            largest.free_memory(counted.connection);
-            self.0.lock().searches[resource as usize] = None;
-        }
+        largest.evict("client disconnected: the server is at its limit of calls, and this client has the most");
         true
     }
 }
 
 impl EvictionState {
-    /// Returns the first of the [`Victims`] for `resource`, and the search that found it.
-    fn largest(&mut self, resource: Scarce) -> Option<(Arc<dyn Client>, &Search)> {
-        let search = &mut self.searches[resource as usize];
+    /// Returns the first of the [`Victims`], and the search that found it.
+    fn largest(&mut self) -> Option<(Arc<dyn Client>, &Search)> {
         // A search over ten thousand connections takes half a millisecond, and a client can trigger one with a few
         // bytes. But an eviction makes room for only a few requests, so each one permits another search.
-        let recent = search.as_ref().filter(|search| search.at.elapsed() < SEARCH_INTERVAL);
+        let recent = self.last_search.as_ref().filter(|search| search.at.elapsed() < SEARCH_INTERVAL);
         let largest = recent.and_then(|search| search.largest.upgrade());
         if let Some(largest) = largest.filter(|largest| largest.evicted_at().is_none()) {
-            return Some((largest, search.as_ref()?));
+            return Some((largest, self.last_search.as_ref()?));
         }
         self.all.retain(|client| client.strong_count() > 0);
         let mut open = Vec::new();
         let mut closing = 0;
         for client in self.all.iter().filter_map(Weak::upgrade) {
-            let usage = client.charged(resource);
+            let usage = client.calls();
             match client.evicted_at() {
                 Some(at) if at.elapsed() < CLOSING_TIMEOUT => closing += usage.connection,
                 Some(_) => {}
@@ -162,15 +135,12 @@ impl EvictionState {
         let mut victims = Victims::from_iter(open);
         let largest = victims.next()?;
         let found = Search { at: Instant::now(), largest: Arc::downgrade(&largest), sites: victims.sites, closing };
-        Some((largest, search.insert(found)))
+        Some((largest, self.last_search.insert(found)))
     }
 }
 
 /// The number of calls that a client may have even if it exceeds its fair share, as long as the server is not full.
 pub(super) const CALLS_GUARANTEED: usize = 64;
-
-/// A client that uses at most four times this much memory is never disconnected to make room.
-const LITTLE_BYTES: usize = 16 * 1024;
 
 /// How long to wait for the handlers of an evicted client to end before another client is evicted.
 const CLOSING_TIMEOUT: Duration = Duration::from_secs(1);

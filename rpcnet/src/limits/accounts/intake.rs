@@ -7,31 +7,24 @@ use std::sync::Arc;
 
 use super::{
     Claimant, Exemption, MemoryReservation, Precedence, SMALL_MESSAGE_BYTES, STREAM_BYTES, Share, Until, Use, Window,
-    memory::{Cover, WhenFull},
+    memory::Cover,
 };
 use crate::{RpcError, call::WindowMemory, wire::FIRST_CREDIT_BYTES};
 
 impl MemoryReservation {
     /// Reserves the memory of a stream without a call, or of a lane.
-    ///
-    /// # Errors
-    ///
-    /// Returns `Overloaded` at a maximum that the user has set.
-    pub(crate) fn of_stream(share: &Arc<Share>) -> Result<Self, RpcError> {
-        match share.limits().when_full() {
-            WhenFull::Wait => Ok(Self::of_server(share, Use::Overhead, STREAM_BYTES)),
-            WhenFull::Refuse => Self::of_admitted(share, 0),
-        }
+    pub(crate) fn of_stream(share: &Arc<Share>) -> Self {
+        Self::of_server(share, Use::Overhead, STREAM_BYTES)
     }
 
-    /// Reserves the memory of a call's stream and its metadata.
+    /// Reserves the memory of the metadata of a call on a stream of its own.
     ///
     /// # Errors
     ///
     /// Returns `Overloaded` if there is no memory.
     pub(crate) fn of_admitted(share: &Arc<Share>, metadata_bytes: usize) -> Result<Self, RpcError> {
         let mut reservation = Self::new(share, Until::Processed);
-        reservation.add(Use::Overhead, share.with_stream(metadata_bytes))?;
+        reservation.add(Use::Overhead, unless_small(metadata_bytes))?;
         Ok(reservation)
     }
 
@@ -104,27 +97,15 @@ impl MemoryReservation {
     }
 
     /// Counts a streaming call from this process, with the `bytes` of its arguments and metadata.
-    ///
-    /// # Errors
-    ///
-    /// Returns `Overloaded` at a maximum that the user has set.
-    pub(crate) fn count_local_stream(&mut self, bytes: usize) -> Result<(), RpcError> {
-        self.count_local(Use::Request, Use::Request, self.share().with_stream(bytes))
+    pub(crate) fn count_local_stream(&mut self, bytes: usize) {
+        self.force(Use::Request, unless_small(bytes));
     }
+}
 
-    /// Counts the items that a caller in this process has queued. Fails like
-    /// [`count_local_stream`](Self::count_local_stream).
-    pub(crate) fn count_local_items(&mut self, bytes: usize) -> Result<(), RpcError> {
-        self.count_local(Use::Ahead, Use::Item, bytes)
-    }
-
-    fn count_local(&mut self, after_wait: Use, without_wait: Use, bytes: usize) -> Result<(), RpcError> {
-        match self.share().limits().when_full() {
-            WhenFull::Wait => self.force(after_wait, bytes),
-            WhenFull::Refuse => self.add(without_wait, bytes)?,
-        }
-        Ok(())
-    }
+/// Returns the memory that counts for a call which keeps `bytes`. The limit of calls bounds the small ones, so that quiet
+/// subscriptions take nothing from messages.
+fn unless_small(bytes: usize) -> usize {
+    if bytes <= SMALL_MESSAGE_BYTES { 0 } else { bytes }
 }
 
 /// Counts the parts of one message as they arrive.
@@ -186,16 +167,6 @@ impl<'a> ArrivingMessage<'a> {
 }
 
 impl Share {
-    /// Returns the memory that counts for a call on a stream of its own, which keeps `bytes`.
-    fn with_stream(&self, bytes: usize) -> usize {
-        match self.limits().when_full() {
-            // The limit of calls bounds the streams, so that quiet subscriptions take nothing from messages.
-            WhenFull::Wait if bytes <= SMALL_MESSAGE_BYTES => 0,
-            WhenFull::Wait => bytes,
-            WhenFull::Refuse => STREAM_BYTES + bytes,
-        }
-    }
-
     /// Returns the memory for the window of a stream of requests, and the bytes that may leave the carrier before the
     /// handler reads them. `in_carrier` returns a window whose data stays in the carrier, and counts when it has arrived.
     pub(crate) fn request_window(
@@ -225,8 +196,7 @@ impl Share {
     pub(crate) fn exempt_behind_gateway(self: &Arc<Self>, bytes: usize) -> Option<Exemption> {
         /// The server counts the message and its decoded value.
         const COPIES: usize = 2;
-        let is_exempt = bytes > SMALL_MESSAGE_BYTES && self.limits().when_full() == WhenFull::Wait;
-        is_exempt.then(|| Exemption::new(self, Cover::Queue, COPIES * bytes))
+        (bytes > SMALL_MESSAGE_BYTES).then(|| Exemption::new(self, Cover::Queue, COPIES * bytes))
     }
 }
 

@@ -8,11 +8,7 @@ use std::{
 
 use super::{
     Share,
-    fair_share::Purpose,
-    memory::{
-        Answer, Claimant, HoldingId, Ledger, MemoryClaim, MemoryLine, Precedence, Size, Standing, Until, Use, WhenFull,
-        purpose_of,
-    },
+    memory::{Answer, Claimant, HoldingId, Ledger, MemoryClaim, MemoryLine, Precedence, Size, Standing, Until, Use},
 };
 use crate::{ErrorKind, Executed, RpcError};
 
@@ -90,15 +86,11 @@ impl MemoryReservation {
             return Ok(());
         }
         self.share.note_refusal();
-        Err(out_of_memory(&self.share))
+        Err(out_of_memory())
     }
 
     /// Resizes the reservation to `bytes`. Returns `false` and leaves it unchanged if there is no room.
     pub(crate) fn resize(&mut self, usage: Use, bytes: usize) -> bool {
-        self.try_claim(usage, bytes) || self.resize_by_eviction(usage, purpose_of(usage), bytes)
-    }
-
-    fn try_claim(&mut self, usage: Use, bytes: usize) -> bool {
         let claim = self.claim(usage, bytes);
         let is_granted = self.with_holding(|ledger, holding| ledger.try_claim(holding, &claim));
         if is_granted {
@@ -109,7 +101,7 @@ impl MemoryReservation {
 
     /// Counts a request that was admitted, and has arrived.
     pub(crate) fn count_request(&mut self, bytes: usize) {
-        if !self.try_claim(Use::Request, bytes) {
+        if !self.resize(Use::Request, bytes) {
             self.force(Use::Request, bytes);
         }
     }
@@ -122,8 +114,7 @@ impl MemoryReservation {
             self.release();
             return true;
         }
-        let is_kept = self.resize_if(Use::Response, bytes, |standing, more| standing.keeps_result(more))
-            || self.resize_by_eviction(Use::Response, Purpose::Existing, bytes);
+        let is_kept = self.resize_if(Use::Response, bytes, |standing, more| standing.keeps_result(more));
         if !is_kept {
             self.release();
         }
@@ -158,12 +149,6 @@ impl MemoryReservation {
         chosen.inspect(|bytes| self.set_bytes(usage, *bytes)).is_some()
     }
 
-    /// Takes memory from a much larger client.
-    #[cold]
-    pub(super) fn resize_by_eviction(&mut self, usage: Use, purpose: Purpose, bytes: usize) -> bool {
-        self.share.makes_room(bytes - self.bytes, purpose) && self.resize_to(usage, |_| Some(bytes))
-    }
-
     /// Lets all bytes count towards the reserve.
     pub(super) fn borrow(&mut self) {
         self.with_holding(|ledger, holding| ledger.borrow(holding, usize::MAX));
@@ -171,7 +156,7 @@ impl MemoryReservation {
 
     /// Returns whether a lane may send another batch before its earlier responses are acknowledged.
     pub(crate) fn has_room_for_batch(&mut self, bytes: usize) -> bool {
-        if self.share.has_room_to_send() {
+        if self.share.has_room() {
             return true;
         }
         let claim = self.claim(Use::Response, bytes);
@@ -278,7 +263,6 @@ impl MemoryReservation {
 
     /// Records that the client has sent or acknowledged `bytes`.
     pub(crate) fn record_progress(&self, bytes: usize) {
-        self.share.progress.record(bytes);
         let memory = &self.share.accounts.memory;
         if let Some(holding) = self.holding.filter(|_| memory.is_short()) {
             memory.with(|ledger| {
@@ -329,7 +313,7 @@ impl MemoryReservation {
         let before = std::mem::replace(&mut self.bytes, bytes);
         if self.until == Until::Transferred && bytes != before {
             // If the size has decreased, the difference wraps around, so that adding it subtracts.
-            self.share.progress.waiting.fetch_add(bytes.wrapping_sub(before), Ordering::Relaxed);
+            self.share.untransferred.fetch_add(bytes.wrapping_sub(before), Ordering::Relaxed);
         }
         if bytes < before {
             self.share.notify();
@@ -344,12 +328,8 @@ impl Drop for MemoryReservation {
 }
 
 /// Returns the error for a request that there is no memory for.
-pub(crate) fn out_of_memory(share: &Share) -> RpcError {
-    let message = match share.limits().when_full() {
-        WhenFull::Wait => crate::wire::BUDGET_FULL,
-        WhenFull::Refuse => "the server has no memory left for the request: increase `with_max_memory_for_messages`",
-    };
-    RpcError::new(ErrorKind::Overloaded, Executed::Maybe, message)
+pub(crate) fn out_of_memory() -> RpcError {
+    RpcError::new(ErrorKind::Overloaded, Executed::Maybe, crate::wire::BUDGET_FULL)
 }
 
 /// The memory in bytes of an idle streaming call: s2n-quic's state and first buffer, the task, and the handler.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{
     fair_share::{LimitUsage, Purpose},
-    memory::{MemoryLimits, WhenFull},
+    memory::MemoryLimits,
 };
 use crate::wire::{DEPTH_DEFAULT, MESSAGE_BYTES_DEFAULT, ResponseLimits};
 
@@ -19,19 +19,11 @@ pub(crate) struct ServerLimits {
     pub(crate) max_calls: Option<usize>,
     pub(crate) max_connections: usize,
     pub(crate) handshakes_in_flight_max: usize,
-    /// The maximum number of buffered bytes for each connection. `None` selects the default, which depends on the
-    /// maximum message size.
-    pub(crate) buffer_bytes_per_connection_max: Option<usize>,
-    /// The maximum number of buffered bytes for all connections together. `None` selects the default, which depends on
-    /// the maximum message size.
-    pub(crate) buffer_bytes_max: Option<usize>,
     /// The memory beyond which senders wait. `None` selects the default, which depends on the maximum message size and
     /// on `usable_memory`.
     pub(crate) memory_budget: Option<usize>,
     /// The bytes that the process may use. `None` if they are unknown, and in simulations, which must be repeatable.
     pub(crate) usable_memory: Option<u64>,
-    /// `None` selects the default, with which clients may stall while no other call needs memory.
-    pub(crate) stall_timeout: Option<Duration>,
     /// The maximum duration of a unary call. `None` selects the default, which depends on the method.
     pub(crate) timeout_max: Option<Duration>,
 }
@@ -53,37 +45,8 @@ impl ServerLimits {
         ResponseLimits { message_bytes_max: self.message_bytes_max(), depth_max: self.depth_max }
     }
 
-    #[inline]
-    pub(super) fn when_full(&self) -> WhenFull {
-        match (self.buffer_bytes_max, self.buffer_bytes_per_connection_max) {
-            (None, None) => WhenFull::Wait,
-            _ => WhenFull::Refuse,
-        }
-    }
-
-    /// Names the settings that limit the memory, for errors and logs.
-    pub(crate) fn memory_settings(&self) -> &'static str {
-        match self.when_full() {
-            WhenFull::Wait => "`with_memory_budget`",
-            WhenFull::Refuse => "`with_max_memory_for_messages` and `with_max_memory_per_connection`",
-        }
-    }
-
-    /// Names the setting and the variable that limit the memory of all connections.
-    pub(crate) fn memory_setting_with_variable(&self) -> &'static str {
-        match self.when_full() {
-            WhenFull::Wait => "`with_memory_budget` (RPCNET_SERVER_MEMORY_BUDGET)",
-            WhenFull::Refuse => "`with_max_memory_for_messages` (RPCNET_SERVER_MAX_MEMORY_FOR_MESSAGES)",
-        }
-    }
-
     pub(super) fn memory(&self) -> MemoryLimits {
-        MemoryLimits {
-            budget: self.buffer_bytes_max(),
-            connection_max: self.buffer_bytes_per_connection_max(),
-            message_max: self.message_bytes_max(),
-            when_full: self.when_full(),
-        }
+        MemoryLimits { budget: self.buffer_bytes_max(), message_max: self.message_bytes_max() }
     }
 
     #[inline]
@@ -101,38 +64,26 @@ impl ServerLimits {
         self.timeout_max.unwrap_or(declared.max(UNARY_TIMEOUT_MAX))
     }
 
-    pub(crate) fn stall_timeout(&self) -> Duration {
-        self.stall_timeout.unwrap_or(STALL_TIMEOUT)
+    /// Returns the smallest valid budget. New requests may use half of it, which must hold one of the maximum size.
+    pub(crate) fn memory_budget_min(&self) -> usize {
+        self.message_bytes_max().saturating_mul(2)
     }
 
-    /// Returns the number of bytes that a client must transfer within the stall timeout.
-    pub(crate) fn progress_bytes_min(&self) -> usize {
-        (STALL_BYTES_PER_SECOND * self.stall_timeout().as_secs() as usize).max(1)
-    }
-
-    pub(crate) fn buffer_bytes_per_connection_max(&self) -> usize {
-        // By default, a connection has no limit of its own, only its fair share of the total.
-        self.buffer_bytes_per_connection_max.unwrap_or_else(|| self.buffer_bytes_max())
-    }
-
+    /// Returns the memory budget.
     pub(crate) fn buffer_bytes_max(&self) -> usize {
-        self.buffer_bytes_max.or(self.memory_budget).unwrap_or_else(|| self.default_buffer_bytes())
+        self.memory_budget.unwrap_or_else(|| self.default_buffer_bytes())
     }
 
     /// Returns whether one request may decode to `bytes`. The machine's memory does not matter, so that a request is
     /// too large either everywhere or nowhere, and its decoding takes a bounded time.
     pub(super) fn permits_decoded(&self, bytes: usize) -> bool {
         let budget = Self { usable_memory: None, ..*self }.buffer_bytes_max();
-        bytes <= self.buffer_bytes_per_connection_max()
-            && LimitUsage::default().with(bytes).is_fair(budget, self.message_bytes_max(), Purpose::Existing)
+        LimitUsage::default().with(bytes).is_fair(budget, self.message_bytes_max(), Purpose::Existing)
     }
 
     fn default_buffer_bytes(&self) -> usize {
-        let wanted = match (self.buffer_bytes_per_connection_max, self.usable_memory) {
-            (Some(per_connection), _) => per_connection.saturating_mul(2),
-            (None, Some(bytes)) => (usize::try_from(bytes).unwrap_or(usize::MAX) / MEMORY_PART).min(BUDGET_BYTES_MAX),
-            (None, None) => 0,
-        };
+        let usable = self.usable_memory.map_or(0, |bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
+        let wanted = (usable / MEMORY_PART).min(BUDGET_BYTES_MAX);
         wanted.max(BUFFER_BYTES).max(MESSAGES * self.message_bytes_max())
     }
 }
@@ -146,11 +97,8 @@ impl Default for ServerLimits {
             max_calls: None,
             max_connections: 10_000,
             handshakes_in_flight_max: 1024,
-            buffer_bytes_per_connection_max: None,
-            buffer_bytes_max: None,
             memory_budget: None,
             usable_memory: None,
-            stall_timeout: None,
             timeout_max: None,
         }
     }
@@ -170,12 +118,6 @@ const MESSAGES: usize = 16;
 const CALLS: usize = 65_536;
 
 const UNARY_TIMEOUT_MAX: Duration = Duration::from_hours(1);
-
-const STALL_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// The minimum rate in bytes per second at which a client must send requests and acknowledge responses. A slower client
-/// counts as stalled.
-const STALL_BYTES_PER_SECOND: usize = 1024;
 
 #[cfg(test)]
 mod tests {
@@ -206,13 +148,8 @@ mod tests {
     }
 
     #[test]
-    fn chosen_limits_do_not_follow_the_memory() {
-        let chosen = [
-            ServerLimits { memory_budget: Some(16 * MIB), ..on_machine(4000) },
-            ServerLimits { buffer_bytes_max: Some(16 * MIB), ..on_machine(4000) },
-            ServerLimits { buffer_bytes_per_connection_max: Some(16 * MIB), ..on_machine(4000) },
-        ];
-        assert_eq!(chosen.map(|limits| limits.buffer_bytes_max() / MIB), [16, 16, 128]);
+    fn chosen_budget_does_not_follow_the_memory() {
+        assert_eq!(ServerLimits { memory_budget: Some(16 * MIB), ..on_machine(4000) }.buffer_bytes_max(), 16 * MIB);
     }
 
     #[test]

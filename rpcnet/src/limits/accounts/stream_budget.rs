@@ -4,7 +4,7 @@
 //! has credit for or awaits, so that paused streams cannot take the memory that active streams need.
 
 use std::{
-    sync::{Arc, atomic::Ordering},
+    sync::Arc,
     task::{self, Poll},
 };
 
@@ -147,7 +147,6 @@ impl ResponseBudget for StreamBudget {
             // The guess was wrong, and the reader may have paused.
             self.undelivered.count_as_ahead();
         }
-        self.share().progress.streamed.fetch_add(bytes.wrapping_sub(before), Ordering::Relaxed);
     }
 
     fn record_progress(&self, bytes: usize) {

@@ -10,7 +10,6 @@ use tokio::sync::Notify;
 
 use super::{
     Resource, Share, Until, Use,
-    fair_share::Purpose,
     memory::{HoldingId, Ledger, MemoryClaim, MemoryLine, Size},
 };
 use crate::wire::FIRST_CREDIT_BYTES;
@@ -68,17 +67,10 @@ impl Share {
             self.discard_unread();
             return true;
         }
-        let has_room = has_room || self.makes_room(more, Purpose::Existing);
         if has_room {
             memory.with(|ledger| self.unread.set(ledger, bytes));
         }
         has_room
-    }
-
-    /// Returns whether most of the client's memory is unread data, while a handler does not read.
-    pub(super) fn has_mostly_unread_requests(&self) -> bool {
-        let (unread, all) = self.standing(|standing| (standing.held_for(Use::Unread), standing.held()));
-        self.progress.is_blocked_on_handler() && unread.connection > all.connection / 2
     }
 
     /// Discards the further requests of all streams whose handlers do not read. These handlers receive `Overloaded`.

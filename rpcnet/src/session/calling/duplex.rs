@@ -111,8 +111,7 @@ impl ResponseMemory {
 
     pub(super) fn resize(&mut self, bytes: usize) -> Result<(), RpcError> {
         if self.budget.as_mut().is_some_and(|budget| !budget.resize(bytes)) {
-            let message = "response discarded: this client has used up its share of `with_max_memory_for_messages` or \
-                           `with_memory_budget`";
+            let message = "response discarded: this client has used up its share of `with_memory_budget`";
             return Err(RpcError::new(ErrorKind::Overloaded, Executed::Maybe, message));
         }
         self.bytes = bytes;

@@ -29,6 +29,7 @@ use crate::{
     call::Lifecycle,
     carrier::PING_INTERVAL,
     limits::Resource,
+    limits::STALL_TIMEOUT,
     sys::{LogLimit, RepeatableMap},
     wire::{CloseCode, LANES_MAX, ProtocolError},
 };
@@ -200,7 +201,7 @@ impl Session {
             () = share.accounts.life.stopped() => {}
         }
         share.is_closing.store(true, Ordering::Relaxed);
-        share.wait_until(|| !self.has_calls() && share.progress.waiting() == 0).await;
+        share.wait_until(|| !self.has_calls() && share.untransferred.load(Ordering::Relaxed) == 0).await;
         if drain.used_response_stream.load(Ordering::Relaxed) {
             // The client may not have read the large response yet. If its lane ended first, the client would conclude
             // that the call never ran.
@@ -217,7 +218,7 @@ impl Session {
 
     async fn delivered(&self) {
         // A client may send pings, but never answer one.
-        let _ = timeout(self.share.limits().stall_timeout(), self.carrier.delivered()).await;
+        let _ = timeout(STALL_TIMEOUT, self.carrier.delivered()).await;
     }
 
     /// When the server stops, cancels the calls in flight and waits for a grace period. Lanes cancel their own calls.

@@ -75,8 +75,8 @@ pub(super) async fn message(
 /// Logs and returns the error of a call that is cancelled because it has stalled.
 #[cold]
 pub(super) fn stalled(share: &Share) -> RpcError {
-    const REASON: &str = "call cancelled: it makes no progress, and other calls need its memory; see ";
-    let settings = share.limits().memory_settings();
-    share.log(REASON, settings);
-    RpcError::new(ErrorKind::Overloaded, Executed::Maybe, format!("{REASON}{settings}"))
+    const REASON: &str =
+        "call cancelled: it makes no progress, and other calls need its memory; see `with_memory_budget`";
+    share.log(REASON, "");
+    RpcError::new(ErrorKind::Overloaded, Executed::Maybe, REASON)
 }

@@ -16,7 +16,7 @@ use crate::{
     carrier::{FrameReceiver, SendStream},
     dispatch::{AdmittedCall, Arrival, ReplyFuture, Starter, count_late_refusal, no_memory},
     limits::{CallCharge, Charge, Claimant, DECODING_PAUSE, Exemption, MemoryReservation, Resource, Until},
-    wire::{Body, Compression, Flow, FrameKind, RequestHead, put_frame},
+    wire::{Body, Compression, Flow, FrameKind, RequestHead},
 };
 
 /// A reply, and the memory that is reserved for it until the client has acknowledged it. Refusals need none.
@@ -120,24 +120,16 @@ async fn delay_repetition(session: &Session, flow: Flow, reply: &Reply) {
 async fn refuse(
     session: &Session,
     mut frames: FrameReceiver,
-    mut send: SendStream,
+    send: SendStream,
     call_id: u32,
     refusal: Reply,
 ) -> Result<(), RpcError> {
     session.stop_reading(&mut frames);
     let refusal = refusal.with_short_detail(session.response_bytes_max());
-    if let Ok(mut stream) = MemoryReservation::of_stream(&session.share) {
-        let _unused = Charge::new(&session.share, Resource::UnusedStreams, 1);
-        stream.set_until(Until::Transferred);
-        return respond(session, (frames, send), call_id, refusal, &mut stream, false).await;
-    }
-    // This does not wait for an acknowledgement. The task and the receive buffer would otherwise take memory that is not
-    // counted, for as long as the client wants.
-    let mut response = BytesMut::new();
-    refusal.head(call_id).put(&mut response, &[]);
-    put_frame(&mut response, FrameKind::Message, refusal.message.as_slice());
-    send.send(response.freeze()).await?;
-    send.finish()
+    let mut stream = MemoryReservation::of_stream(&session.share);
+    let _unused = Charge::new(&session.share, Resource::UnusedStreams, 1);
+    stream.set_until(Until::Transferred);
+    respond(session, (frames, send), call_id, refusal, &mut stream, false).await
 }
 
 /// Runs the handler of a unary call, and cancels it if the client resets its half of the stream. The permit and the

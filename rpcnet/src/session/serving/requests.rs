@@ -218,23 +218,9 @@ async fn wait_for_room(share: &Share, handler: &StreamingHandler) -> Result<(), 
     if poll!(&mut room).is_ready() {
         return Ok(());
     }
-    let mut no_memory = pin!(share.unread.no_room.notified());
-    let stall_timeout = share.limits().stall_timeout();
-    loop {
-        let waited = async {
-            let room = timeout(stall_timeout, &mut room);
-            match handler.responses.is_full() {
-                // The handler may be waiting for the client to read its responses, so the client can count as stalled.
-                true => room.await.is_ok(),
-                false => share.progress.blocked_on_handler(room).await.is_ok(),
-            }
-        };
-        tokio::select! {
-            has_room = waited => if has_room {
-                return Ok(());
-            },
-            () = &mut no_memory => return Err(out_of_memory(share)),
-        }
+    tokio::select! {
+        _ = room => Ok(()),
+        () = share.unread.no_room.notified() => Err(out_of_memory()),
     }
 }
 

@@ -21,7 +21,7 @@ use crate::{
     call::CountGuard,
     carrier::{Acceptor, FrameReceiver, SendStream, Stream},
     dispatch::Arrival,
-    limits::{Charge, MemoryReservation, RateLimiter, Resource},
+    limits::{Charge, MemoryReservation, RateLimiter, Resource, STALL_TIMEOUT},
     sys::{Gather, yield_task},
     wire::{CloseCode, ProtocolError, StreamKind},
 };
@@ -192,14 +192,11 @@ fn serve_lane(
     let mut lane = Lane::new(session, frames, send);
     async move {
         let (open, number) = session.open_lane(id, lane.response_queue())?;
-        let Ok(_memory) = (number > UNCOUNTED_LANES).then(|| MemoryReservation::of_stream(share)).transpose() else {
-            share.disconnect(CloseCode::Stalled, "client disconnected: no memory left for its additional streams");
-            return Ok(());
-        };
+        let _memory = (number > UNCOUNTED_LANES).then(|| MemoryReservation::of_stream(share));
         let _counted = CountGuard::begin(&session.host.lanes);
         let ended_by_client = lane.serve().await?;
         // The timeout is needed because a client may answer pings, but never read its responses.
-        let closed = timeout(share.limits().stall_timeout(), lane.close()).await;
+        let closed = timeout(STALL_TIMEOUT, lane.close()).await;
         drop(open);
         if !ended_by_client {
             // Returning would drop the stream, which asks the client to stop sending. The client might then fail before
@@ -230,14 +227,11 @@ impl Session {
         if let Poll::Ready(read) = poll!(&mut first) {
             return read;
         }
-        let stream = MemoryReservation::of_stream(&self.share);
+        let _memory = MemoryReservation::of_stream(&self.share);
         let _unused = Charge::new(&self.share, Resource::UnusedStreams, 1);
-        // The first packet may have been lost, so even without memory the client gets time to send it again.
-        let patience = if stream.is_ok() { self.share.limits().stall_timeout() } else { SILENCE_GRACE };
-        if let Ok(read) = timeout(patience, first).await {
+        if let Ok(read) = timeout(STALL_TIMEOUT, first).await {
             return read;
         }
-        stream?;
         self.share.disconnect(CloseCode::Stalled, "client disconnected: it opens streams without sending requests");
         Err(RpcError::new(ErrorKind::Stream, Executed::No, "no data on a new stream"))
     }
@@ -267,9 +261,6 @@ const ABANDONED_INTERVAL: Duration = Duration::from_millis(1);
 /// this many by default. If these lanes needed reservations, the memory limit would prevent thousands of such clients
 /// from connecting.
 const UNCOUNTED_LANES: usize = 4;
-
-/// The time in which a stream without memory must deliver its first data.
-const SILENCE_GRACE: Duration = Duration::from_secs(1);
 
 /// The number of streams with unsent credit beyond which no stream is accepted. Only a client that does not read its
 /// control stream reaches it.

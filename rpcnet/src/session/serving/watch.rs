@@ -6,7 +6,7 @@ use tokio::time::sleep;
 
 use super::Session;
 use crate::{
-    limits::{Charge, Resource, STALL_CHECKS, TransferredBytes},
+    limits::{Charge, PROGRESS_BYTES_MIN, Resource, STALL_TIMEOUT, TransferredBytes},
     sys::RECHECK_INTERVAL,
 };
 
@@ -21,10 +21,7 @@ pub(super) async fn misbehaviour(session: &Session) -> &'static str {
 }
 
 async fn stalled(Session { share, carrier, .. }: &Session) -> &'static str {
-    let limits = share.limits();
-    let interval = limits.stall_timeout() / STALL_CHECKS;
-    let progress_min = limits.progress_bytes_min();
-    let mut since = None;
+    let interval = STALL_TIMEOUT / STALL_CHECKS;
     let mut spinning = Charge::new(share, Resource::Spinning, 0);
     let path = carrier.path();
     loop {
@@ -40,11 +37,7 @@ async fn stalled(Session { share, carrier, .. }: &Session) -> &'static str {
             share.note_excess();
             return "client disconnected: many connections of its address have a blocked network path";
         }
-        let streamed = share.progress.streamed();
-        let streamed = if streamed / UNREAD_STREAMS_MAX <= carrier.send_buffer_bytes() { streamed } else { 0 };
-        let is_stalled = limits.stall_timeout.is_some()
-            && share.progress.is_stalled(&mut since, streamed, path.stream_bytes(), progress_min);
-        if carrier.has_old_gap(progress_min, STALL_CHECKS) || is_stalled {
+        if carrier.has_old_gap(PROGRESS_BYTES_MIN, STALL_CHECKS) {
             return "client disconnected: stall timeout while sending requests or reading responses";
         }
     }
@@ -73,5 +66,5 @@ async fn too_much_unread(Session { share, carrier, .. }: &Session) -> &'static s
 /// little CPU time.
 const SPINNING_MAX: usize = 64;
 
-/// The number of send buffers with unread responses up to which a client counts as a slow reader.
-const UNREAD_STREAMS_MAX: usize = 8;
+/// The number of checks within the stall timeout.
+const STALL_CHECKS: u32 = 4;

@@ -21,12 +21,15 @@ use parking_lot::{Mutex, MutexGuard};
 
 pub(super) use ledger::{Answer, ConnectionId, HoldingId};
 pub(crate) use rules::{Claimant, Precedence, Until};
-pub(super) use rules::{MemoryClaim, MemoryLimits, MemoryLine, Standing, WhenFull, purpose_of};
+pub(super) use rules::{MemoryClaim, MemoryLimits, MemoryLine, Standing};
 pub(crate) use totals::TransferredBytes;
 pub(crate) use totals::Use;
 pub(super) use totals::{Cover, Size};
 
-use super::{eviction::Client, progress::StallRule};
+use super::{
+    eviction::Client,
+    progress::{PROGRESS_BYTES_MIN, STALL_TIMEOUT, StallRule},
+};
 use crate::sys::{sleep, spawn};
 
 pub(super) type Ledger = ledger::MemoryLedger<Weak<dyn Client>>;
@@ -38,19 +41,15 @@ pub(crate) struct Memory {
     is_plentiful: AtomicBool,
     /// Whether a task checks the ledger. Changes only while the ledger is locked.
     is_short: AtomicBool,
-    check_interval: Duration,
 }
 
 impl Memory {
-    /// Creates the memory of a server whose clients must transfer `progress_bytes` within `stall_timeout`.
-    pub(super) fn new(limits: MemoryLimits, stall_timeout: Duration, progress_bytes: usize) -> Self {
-        let check_interval = (stall_timeout / CHECKS_MIN).min(CHECK_INTERVAL_MAX);
-        let checks = stall_timeout.div_duration_f64(check_interval).ceil() as u32;
+    pub(super) fn new(limits: MemoryLimits) -> Self {
+        let checks = STALL_TIMEOUT.div_duration_f64(CHECK_INTERVAL).ceil() as u32;
         Self {
-            ledger: Mutex::new(Ledger::new(limits, StallRule { checks, bytes: progress_bytes })),
+            ledger: Mutex::new(Ledger::new(limits, StallRule { checks, bytes: PROGRESS_BYTES_MIN })),
             is_plentiful: AtomicBool::new(true),
             is_short: AtomicBool::new(false),
-            check_interval,
         }
     }
 
@@ -99,7 +98,7 @@ struct Checker(Option<Arc<Memory>>);
 impl Checker {
     async fn run(mut self) {
         while let Some(memory) = &self.0 {
-            sleep(memory.check_interval).await;
+            sleep(CHECK_INTERVAL).await;
             let (closed, is_short) = memory.with(|ledger| {
                 let closed = ledger.check();
                 memory.is_short.store(ledger.is_short(), Ordering::Relaxed);
@@ -122,8 +121,5 @@ impl Drop for Checker {
     }
 }
 
-/// The time between two checks during a shortage, unless the stall timeout is short.
-const CHECK_INTERVAL_MAX: Duration = Duration::from_millis(500);
-
-/// The smallest number of checks within the stall timeout.
-const CHECKS_MIN: u32 = 4;
+/// The time between two checks during a shortage.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);

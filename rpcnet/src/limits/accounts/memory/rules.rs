@@ -103,22 +103,11 @@ pub(crate) enum Until {
     Responded,
 }
 
-/// The treatment of work for which there is no memory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::limits::accounts) enum WhenFull {
-    /// Senders wait, and results that exist are delivered.
-    Wait,
-    /// Requests are refused, and unary responses are discarded. The user has chosen this by setting a maximum.
-    Refuse,
-}
-
 /// The settings of a server's memory, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MemoryLimits {
     pub(crate) budget: usize,
-    pub(crate) connection_max: usize,
     pub(crate) message_max: usize,
-    pub(in crate::limits::accounts) when_full: WhenFull,
 }
 
 /// The position of one connection.
@@ -133,25 +122,23 @@ pub(crate) struct Standing<'a> {
 impl Standing<'_> {
     /// Returns whether the connection's share of the budget has `more` bytes for a claim.
     ///
-    /// For work that can wait, the size does not matter, so that small messages cannot starve large ones. The budget is
-    /// therefore exceeded by up to one message.
-    pub(super) fn share_has(&self, claim: &MemoryClaim, until: Until, more: usize) -> bool {
+    /// The size does not matter, so that small messages cannot starve large ones. The budget is therefore
+    /// exceeded by up to one message.
+    pub(super) fn share_has(&self, claim: &MemoryClaim, more: usize) -> bool {
         let usage = claim.line.usage;
-        match (usage, self.limits.when_full) {
-            (Use::Ahead, _) => self.room_ahead(0) > 0,
+        match usage {
+            Use::Ahead => self.room_ahead(0) > 0,
             // The handler may hold a lock that other clients wait for.
             _ if claim.rank == Precedence::Running && self.server.in_budget() < self.limits.budget => true,
-            (Use::Response, WhenFull::Wait) if self.admits_first_response(claim, more) => true,
-            (_, WhenFull::Wait) => self.has_room(usage) && self.server.in_budget() < self.limits.of_shares(),
-            (Use::Response, WhenFull::Refuse) if until != Until::Responded => self.has_room(usage),
-            (_, WhenFull::Refuse) => self.is_within_share(self.charged().with(more), purpose_of(usage)),
+            Use::Response if self.admits_first_response(claim, more) => true,
+            _ => self.has_room(usage) && self.server.in_budget() < self.limits.of_shares(),
         }
     }
 
     /// Returns whether the shares of all connections have room left, but less than `more` bytes.
     pub(super) fn overfills_shares(&self, more: usize) -> bool {
         let free = self.limits.of_shares().saturating_sub(self.server.in_budget());
-        self.limits.when_full == WhenFull::Wait && (1..more).contains(&free)
+        (1..more).contains(&free)
     }
 
     /// Returns whether a claim is for the only response of its caller, and stays below the ceiling for these.
@@ -164,9 +151,7 @@ impl Standing<'_> {
     pub(crate) fn reserve_has(&self, claim: &MemoryClaim, more: usize) -> bool {
         let free = self.free_reserve();
         let held = if claim.is_alone { 0 } else { self.connection[claim.line.kind()] };
-        self.limits.lends_to(claim.line.usage)
-            && more <= free / MESSAGE_PART
-            && held <= free.min(self.limits.connection_max) / HOLDER_PART
+        claim.line.usage != Use::Ahead && more <= free / MESSAGE_PART && held <= free / HOLDER_PART
     }
 
     /// Returns the window that the reserve has for a stream whose reader keeps up, and which holds `own` bytes ahead of
@@ -174,7 +159,7 @@ impl Standing<'_> {
     pub(crate) fn reserve_for_window(&self, own: usize, claimant: Claimant) -> usize {
         let free = self.free_reserve();
         let others = if claimant.is_alone { 0 } else { self.connection.held_for(Use::Ahead).saturating_sub(own) };
-        let may_borrow = self.limits.when_full == WhenFull::Wait && others <= free / HOLDER_PART;
+        let may_borrow = others <= free / HOLDER_PART;
         if may_borrow { free.saturating_sub(self.limits.reserve() / 2) / WINDOW_PART } else { 0 }
     }
 
@@ -186,17 +171,14 @@ impl Standing<'_> {
 
     /// Returns whether a unary response that needs `more` bytes is delivered.
     pub(crate) fn keeps_result(&self, more: usize) -> bool {
-        match self.limits.when_full {
-            WhenFull::Wait => !self.limits.is_excessive(self.towards_excess().with(more)),
-            WhenFull::Refuse => self.is_within_share(self.charged().with(more), Purpose::Existing),
-        }
+        !self.limits.is_excessive(self.towards_excess().with(more))
     }
 
     /// Returns whether the response of a client that serves may take `more` bytes. The server has asked for it, so a
     /// connection always has room for one.
     pub(crate) fn keeps_response_of_client(&self, more: usize) -> bool {
         let is_first = self.connection.held_for(Use::Item) + more <= self.limits.message_max;
-        self.keeps_result(more) || is_first && self.limits.when_full == WhenFull::Wait
+        self.keeps_result(more) || is_first
     }
 
     /// Returns how many bytes one stream may buffer ahead of its reader, if it already holds `own` such bytes.
@@ -204,21 +186,19 @@ impl Standing<'_> {
         let limit = self.limits.budget - self.limits.budget / NEEDED_PART;
         let free = limit.saturating_sub(self.server.charged().saturating_sub(own));
         let others_of = |totals: &Totals| totals.held_for(Use::Ahead).saturating_sub(own);
-        let has_room = others_of(self.connection) < self.limits.connection_max / CONNECTION_AHEAD_PART
+        let has_room = others_of(self.connection) < self.limits.budget / CONNECTION_AHEAD_PART
             && LimitUsage::address_may_grow(others_of(self.address), free);
         if has_room { free / STREAM_AHEAD_PART } else { 0 }
     }
 
     /// Returns whether a stream that holds `own` bytes ahead of its reader may add to them.
     pub(crate) fn allows_more_ahead(&self, own: usize) -> bool {
-        own < self.room_ahead(own)
-            && self.connection.held_for(Use::Ahead) <= self.limits.connection_max / CONNECTION_AHEAD_PART
+        own < self.room_ahead(own) && self.connection.held_for(Use::Ahead) <= self.limits.budget / CONNECTION_AHEAD_PART
     }
 
     /// Returns whether `bytes` that were granted to a reader may count as data ahead, because it has not taken them.
     pub(crate) fn tolerates_ahead(&self, bytes: usize) -> bool {
-        let ahead = self.held_for(Use::Ahead).with(bytes);
-        ahead.server <= self.limits.budget && ahead.connection <= self.limits.connection_max
+        self.server.held_for(Use::Ahead) + bytes <= self.limits.budget
     }
 
     /// Returns whether the server uses more than twice its budget, and this address too much of it.
@@ -233,8 +213,7 @@ impl Standing<'_> {
     fn towards_excess(&self) -> LimitUsage {
         let credit = self.response_credit();
         let without_credit = self.connection.held_for(Use::Unread).saturating_sub(credit.connection);
-        let unread = if self.limits.when_full == WhenFull::Wait { without_credit } else { 0 };
-        self.charged().without(credit).without(LimitUsage::default().with(unread))
+        self.charged().without(credit).without(LimitUsage::default().with(without_credit))
     }
 
     /// Returns the credit that clients that serve have for their streams of responses.
@@ -262,8 +241,7 @@ impl Standing<'_> {
     }
 
     pub(crate) fn is_within_share(&self, usage: LimitUsage, purpose: Purpose) -> bool {
-        usage.connection <= self.limits.connection_max
-            && usage.is_fair(self.limits.budget, self.limits.message_max, purpose)
+        usage.connection <= self.limits.budget && usage.is_fair(self.limits.budget, self.limits.message_max, purpose)
     }
 
     fn has_room(&self, usage: Use) -> bool {
@@ -275,9 +253,6 @@ impl Standing<'_> {
     /// Returns whether a request that is being decoded may take `more` bytes. It cannot wait, so it may exceed the
     /// budget, which then holds back the next requests.
     pub(crate) fn allows_decoded(&self, more: usize) -> bool {
-        if self.limits.when_full == WhenFull::Refuse {
-            return self.is_within_share(self.charged().with(more), Purpose::Existing);
-        }
         let alone = LimitUsage::default().with(self.connection.held_for(Use::Overhead) + more);
         let ceiling = self.limits.budget.saturating_add(self.limits.budget / 2);
         self.is_within_share(alone, Purpose::Existing) && self.server.in_budget() + more <= ceiling
@@ -294,7 +269,6 @@ impl Standing<'_> {
     pub(crate) fn allows_forwarded(&self, more: usize) -> bool {
         let forwarded = self.covered_by(Cover::Forwarding).with(more);
         forwarded.server / FORWARDED_BUDGETS <= self.limits.budget
-            && forwarded.connection / FORWARDED_BUDGETS <= self.limits.connection_max
     }
 
     fn covered_by(&self, cover: Cover) -> LimitUsage {
@@ -309,25 +283,16 @@ impl Standing<'_> {
 impl MemoryLimits {
     /// Returns the usage up to which every connection is within its share.
     pub(super) fn plentiful_up_to(&self) -> usize {
-        self.connection_max / CONNECTION_AHEAD_PART
+        self.budget / CONNECTION_AHEAD_PART
     }
 
     pub(super) fn reserve(&self) -> usize {
-        match self.when_full {
-            WhenFull::Wait => self.budget / RESERVE_PART,
-            WhenFull::Refuse => self.budget / RESERVE_BEYOND_MAXIMUM_PART,
-        }
+        self.budget / RESERVE_PART
     }
 
     /// Returns the part of the budget that the shares of all connections may take together.
     fn of_shares(&self) -> usize {
         self.budget - self.reserve()
-    }
-
-    /// Returns whether a use may exceed the budget. Under a maximum, only responses may, because the requests of their
-    /// handlers can fill it.
-    pub(super) fn lends_to(&self, usage: Use) -> bool {
-        usage == Use::Response || self.when_full == WhenFull::Wait && usage != Use::Ahead
     }
 
     /// Returns the memory that stalled calls may keep while others wait.
@@ -345,7 +310,7 @@ impl MemoryLimits {
 }
 
 /// Returns whether a use belongs to new work, or to work in progress.
-pub(crate) fn purpose_of(usage: Use) -> Purpose {
+fn purpose_of(usage: Use) -> Purpose {
     if matches!(usage, Use::Item | Use::Unread) { Purpose::Existing } else { Purpose::New }
 }
 
@@ -359,10 +324,6 @@ const RESERVE_PART: usize = 16;
 
 /// The part of the budget that stalled calls may keep. The reserve makes up for that much, so light clients lose nothing.
 const STALLED_PART: usize = RESERVE_PART;
-
-/// The part of a maximum that is a reserve beyond it, because requests can fill the maximum and leave no room for their
-/// responses. It is twice as large as that of a budget, because first responses may not exceed a maximum.
-const RESERVE_BEYOND_MAXIMUM_PART: usize = RESERVE_PART / 2;
 
 /// The part of the budget by which the first responses of connections may exceed it. This is half of the permitted excess:
 /// the turns and the data that cannot wait take the rest, up to 1.5 budgets.
@@ -386,12 +347,12 @@ const HOLDER_PART: usize = 4 * MESSAGE_PART;
 /// responses need the same room within the budget that they may take beyond it.
 const NEEDED_PART: usize = FIRST_RESPONSES_PART;
 
-/// The part of a connection's limit that its data ahead of readers may take. Up to there, memory counts as plentiful,
+/// The part of the budget that a connection's data ahead of readers may take. Up to there, memory counts as plentiful,
 /// because every connection is still far within its share.
 const CONNECTION_AHEAD_PART: usize = 4;
 
-/// The part of the free room for such data that one stream may take. A connection whose limit is the budget thus
-/// has room for two streams with the largest window.
+/// The part of the free room for such data that one stream may take. A connection thus has
+/// room for two streams with the largest window.
 const STREAM_AHEAD_PART: usize = 2 * CONNECTION_AHEAD_PART;
 
 /// The cover of forwarded requests, as a multiple of the budget. By default, a client's queue fits into it.
@@ -403,7 +364,7 @@ mod tests {
 
     #[test]
     fn excess_of_others_does_not_disconnect_a_client_with_little_memory() {
-        let limits = MemoryLimits { budget: 1000, connection_max: 1000, message_max: 10, when_full: WhenFull::Wait };
+        let limits = MemoryLimits { budget: 1000, message_max: 10 };
         let is_excessive = |server, peer| limits.is_excessive(LimitUsage { server, connection: 0, peer });
         assert!(!is_excessive(2000, 2000));
         assert!(!is_excessive(2001, 200) && is_excessive(2001, 300));

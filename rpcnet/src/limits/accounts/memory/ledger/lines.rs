@@ -3,7 +3,7 @@
 use std::{cmp::Reverse, collections::VecDeque};
 
 use super::{ConnectionId, HoldingId, MemoryLedger, PlaceInLine};
-use crate::limits::accounts::memory::{MemoryClaim, MemoryLine, Precedence, Until, Use, rules::DEPTH_MAX};
+use crate::limits::accounts::memory::{MemoryClaim, MemoryLine, Precedence, Use, rules::DEPTH_MAX};
 
 /// The ledger's answer to a claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +46,7 @@ type Fill = [usize; 2];
 impl<C: Clone> MemoryLedger<C> {
     /// Returns whether a new holding would be granted now.
     pub(crate) fn would_grant(&self, connection: ConnectionId, claim: &MemoryClaim) -> bool {
-        self.source_for(connection, claim, Until::Processed, 0).is_some()
+        self.source_for(connection, claim, 0).is_some()
     }
 
     /// Changes a holding if it shrinks, or if there is memory for it now.
@@ -91,13 +91,13 @@ impl<C: Clone> MemoryLedger<C> {
         if claim.bytes <= holding.bytes || self.turn_of(id).is_some_and(|line| line.usage == claim.line.usage) {
             return Some(Source::Share);
         }
-        self.source_for(ConnectionId(holding.connection), claim, holding.until, holding.bytes)
+        self.source_for(ConnectionId(holding.connection), claim, holding.bytes)
     }
 
-    fn source_for(&self, connection: ConnectionId, claim: &MemoryClaim, until: Until, held: usize) -> Option<Source> {
+    fn source_for(&self, connection: ConnectionId, claim: &MemoryClaim, held: usize) -> Option<Source> {
         let standing = self.standing(connection);
         let more = claim.bytes - held;
-        if standing.share_has(claim, until, more) {
+        if standing.share_has(claim, more) {
             // The request that overfills the shares takes the turn, so that its line exceeds them only once.
             let takes_turn =
                 claim.line.usage == Use::Request && standing.overfills_shares(more) && self.is_turn_free(claim.line);
@@ -123,10 +123,7 @@ impl<C: Clone> MemoryLedger<C> {
 
     fn is_turn_free(&self, line: MemoryLine) -> bool {
         let is_message = matches!(line.usage, Use::Response | Use::Item | Use::Request);
-        is_message
-            && self.limits.lends_to(line.usage)
-            && !self.turns.contains_key(&line)
-            && self.turns_beside(line).count() < TURNS_MAX
+        is_message && !self.turns.contains_key(&line) && self.turns_beside(line).count() < TURNS_MAX
     }
 
     /// Returns the lines whose turn is taken, and which differ from `line` only in their depth.
@@ -183,7 +180,7 @@ impl<C: Clone> MemoryLedger<C> {
     fn may_wait_for_callers(&self, line: MemoryLine) -> bool {
         // The callers of the deepest calls share their line.
         let may_be_caller = |taken: &MemoryLine| taken.depth > line.depth || line.depth == Reverse(DEPTH_MAX);
-        line.usage == Use::Request && self.limits.lends_to(line.usage) && self.turns_beside(line).all(may_be_caller)
+        line.usage == Use::Request && self.turns_beside(line).all(may_be_caller)
     }
 
     fn first_waiter(&self, connection: usize, line: MemoryLine) -> Option<(PlaceInLine, HoldingId, MemoryClaim)> {

@@ -7,7 +7,7 @@ use super::{
     stalls::{GUESS_CHECKS, NESTED_WAIT_PART, RELEASE_CHECKS},
     *,
 };
-use crate::limits::accounts::memory::{WhenFull, rules::DEPTH_MAX};
+use crate::limits::accounts::memory::rules::DEPTH_MAX;
 
 const MIB: usize = 1 << 20;
 const BUDGET: usize = 64 * MIB;
@@ -17,8 +17,7 @@ const USES: [Use; 3] = [Use::Request, Use::Item, Use::Response];
 
 /// Returns a ledger with `count` connections from `addresses` addresses. The owner of each is its index.
 fn ledger(count: u8, addresses: u8) -> (MemoryLedger<u8>, Vec<ConnectionId>) {
-    let limits =
-        MemoryLimits { budget: BUDGET, connection_max: BUDGET, message_max: MESSAGE, when_full: WhenFull::Wait };
+    let limits = MemoryLimits { budget: BUDGET, message_max: MESSAGE };
     let mut ledger = MemoryLedger::new(limits, STALL);
     let address = |index| PeerKey::Network(Ipv4Addr::new(10, 0, 0, index % addresses).into());
     let connections = (0..count).map(|index| ledger.open(address(index), index)).collect();
@@ -237,25 +236,6 @@ fn a_burst_in_its_own_window_does_not_make_a_connection_excessive() {
     let unread = ledger.add(connections[0], Until::Transferred);
     ledger.set(unread, claim(Use::Unread, BUDGET, 0).line, 3 * BUDGET);
     assert_eq!([0, 1].map(|index| ledger.standing(connections[index]).is_excessive()), [false, true]);
-}
-
-#[test]
-fn handlers_start_in_turn_if_their_requests_fill_a_maximum() {
-    for (count, addresses, connection_max) in [(1, 1, BUDGET), (1, 1, 2 * MESSAGE), (32, 1, BUDGET), (32, 32, BUDGET)] {
-        let (mut ledger, connections) = ledger(count, addresses);
-        ledger.limits = MemoryLimits { connection_max, when_full: WhenFull::Refuse, ..ledger.limits };
-        for &connection in connections.iter().cycle().take(BUDGET / MIB) {
-            if ledger.would_grant(connection, &claim(Use::Request, MIB, 0)) {
-                ask(&mut ledger, connection, Use::Request, MIB, Until::Processed);
-            }
-        }
-        let _item_of_a_stream = ask(&mut ledger, connections[0], Use::Response, MIB / 2, Until::Transferred);
-        let [first, second] = [connections[0]; 2]
-            .map(|connection| ask(&mut ledger, connection, Use::Response, MESSAGE, Until::Responded));
-        assert_eq!([first, second].map(|id| ledger.bytes(id)), [MESSAGE, 0], "{count} connections");
-        ledger.remove(first);
-        assert_eq!(ledger.bytes(second), MESSAGE, "{count} connections");
-    }
 }
 
 #[derive(Clone, Debug)]
