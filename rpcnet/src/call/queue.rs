@@ -44,8 +44,6 @@ pub(crate) enum Recipient {
     /// The reader of the queue itself.
     #[default]
     Local,
-    /// A peer that cannot tell whether it awaits an item.
-    Mute,
     /// A peer that answers probes. Its first credit ends at `limit`, or it takes responses as its transport permits.
     Remote { limit: Option<u64> },
 }
@@ -467,7 +465,6 @@ impl State {
 
     fn backlog(&self) -> Backlog {
         let demand = match self.recipient {
-            Recipient::Mute => Demand::Awaited,
             Recipient::Local if self.is_reader_starved() => Demand::Awaited,
             Recipient::Local => Demand::Asked,
             Recipient::Remote { .. } => self.demand,

@@ -8,8 +8,7 @@ use crate::config::ConnectionSettings;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Windows {
     pub(crate) connection: u64,
-    /// The first window of a bidirectional stream. It stays if the peer obeys no credit, because streams that are not
-    /// read would otherwise fill the window of their connection sooner.
+    /// The first window of a bidirectional stream. It stays until the peer has announced credit in its hello.
     pub(crate) stream: u64,
     /// The window of the other streams.
     pub(crate) stream_max: u64,
@@ -95,8 +94,8 @@ const STREAM_WINDOW_BYTES_MAX: u32 = 4 * STREAM_WINDOW_BYTES;
 /// The rate for which a window grows: 1 Gbit/s.
 const STREAM_BYTES_PER_SECOND: f64 = 125e6;
 
-/// The default flow-control window for all requests on a connection, as set by the server. From a client without
-/// credit, it has room for 16 streams whose handlers do not read, and for one that makes progress.
+/// The default flow-control window for all requests on a connection, as set by the server. From a client that ignores
+/// its credit, it has room for 16 streams whose handlers do not read, and for one that makes progress.
 const REQUESTS_WINDOW_BYTES: u32 = 18 * STREAM_WINDOW_BYTES;
 
 #[cfg(test)]

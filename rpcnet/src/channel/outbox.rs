@@ -33,7 +33,6 @@ pub(super) struct Outbox {
 
 /// The server's part in the credit of a stream of requests.
 pub(crate) enum RequestCredit<'a> {
-    Unsupported,
     /// The server only reports that its handler reads.
     Reports(&'a Arc<Credits>),
     /// The server sets a limit. The given number of bytes may wait for it, as they would in a send buffer.
@@ -65,12 +64,11 @@ impl Outbox {
     /// Creates an outbox whose first bytes are `head`.
     pub(super) fn new(send: SendStream, head: Vec<u8>, credit: RequestCredit<'_>) -> Self {
         let (credits, beyond_credit_max) = match credit {
-            RequestCredit::Unsupported => (None, None),
-            RequestCredit::Reports(credits) => (Some(credits), None),
-            RequestCredit::Limits(credits, bytes) => (Some(credits), Some(bytes)),
+            RequestCredit::Reports(credits) => (credits, None),
+            RequestCredit::Limits(credits, bytes) => (credits, Some(bytes)),
         };
         let shared = Arc::new_cyclic(|shared: &Weak<Shared>| {
-            let subscription = credits.and_then(|credits| credits.subscribe(send.id(), Weak::clone(shared) as _));
+            let subscription = credits.subscribe(send.id(), Weak::clone(shared) as _);
             let is_limited = subscription.is_some() && beyond_credit_max.is_some();
             let state = State {
                 send,

@@ -240,8 +240,7 @@ macro_rules! connection_setters {
             ///
             /// Must be between 16 KiB and 4 GiB - 1. The window limits the number of unread bytes that the peer may
             /// send on all streams together. For full throughput, it must be at least the bandwidth multiplied by the
-            /// round-trip time. Streams that are not read get only a part of it. With a peer of 0.2.2 or earlier, they
-            /// can fill the window, and so block all other calls on the connection.
+            /// round-trip time. Streams that are not read get only a part of it.
             pub fn with_connection_window_size(bytes: u32) => connection.settings.connection_window_bytes = Some(bytes);
 
             /// Sets the flow control window of a single stream, in bytes (default: 1 MiB, which grows to 4 MiB on a long

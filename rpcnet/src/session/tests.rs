@@ -163,7 +163,7 @@ async fn say_hello(carrier: &carrier::Connection) -> carrier::Stream {
     let (receive, mut control) = carrier.open().await.expect("a stream");
     let mut hello = BytesMut::new();
     hello.put_u8(StreamKind::Control.byte());
-    Hello::new(0, 1000).put(&mut hello);
+    Hello::new(0, 1000).with_credit(false).put(&mut hello);
     control.send(hello.freeze()).await.expect("room");
     settle().await;
     (receive, control)

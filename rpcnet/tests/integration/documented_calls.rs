@@ -55,8 +55,9 @@ async fn server_responds_to_the_documented_requests_as_documented() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn director_sends_outlooks_on_request_and_renews_other_cluster_clients() {
+async fn director_sends_outlooks_on_request() {
     const LOAD_REPORTS: u8 = 0x01;
+    const FEATURES_OFFSET: usize = 25;
     const OUTLOOKS: u8 = 0x80;
     let identity = Identity::self_signed(["localhost"]).expect("a name");
     let config = ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone());
@@ -68,13 +69,12 @@ async fn director_sends_outlooks_on_request_and_renews_other_cluster_clients() {
     let client = quic_client(&identity);
     let streams = documented_streams();
     let [client_hello, server_hello] = &streams[0];
-    let greet = async |features| {
+    let greet = async |features: u8| {
         let connect = Connect::new(director.local_addr()).with_server_name("localhost");
         let mut connection = client.connect(connect).await.expect("a handshake");
         let mut control = connection.open_bidirectional_stream().await.expect("a stream");
-        let mut hello = [client_hello, &[features, 0, 0, 0][..]].concat();
-        // The frame's length includes the features.
-        hello[2] += 4;
+        let mut hello = client_hello.clone();
+        hello[FEATURES_OFFSET] |= features;
         control.send(hello.into()).await.expect("sent");
         (connection, control)
     };
@@ -88,8 +88,6 @@ async fn director_sends_outlooks_on_request_and_renews_other_cluster_clients() {
     let mut lane = connection.open_bidirectional_stream().await.expect("a stream");
     lane.send(streams[1][0].clone().into()).await.expect("sent");
     assert_eq!(read(&mut lane, 16).await[8..16], bytes_of("", "10 | 01 | 04 00 | 0a 01 00 01"));
-    let go_away = bytes_of("", "84 04 00 00 | 00 00 00 00");
-    assert_eq!(read(&mut control, go_away.len()).await, go_away);
 }
 
 /// Reads at least `bytes_min` bytes.

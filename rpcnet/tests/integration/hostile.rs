@@ -719,6 +719,35 @@ async fn client_discards_responses_to_cancelled_calls() {
     serving.await.expect("no panic");
 }
 
+/// A hello of protocol version 1 that does not announce credit.
+static WITHOUT_CREDIT: [u8; 28] = {
+    let mut hello = HELLO;
+    hello[25] = 0;
+    hello
+};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn refuses_client_without_credit() {
+    const CLOSED_FOR_VERSION: u64 = 2;
+    let attacked = AttackedServer::start().await;
+    // The field of the features is zero, or missing.
+    for hello in [WITHOUT_CREDIT.to_vec(), frame(0x81, &HELLO[4..24])] {
+        let mut connection = attacked.quic("rpcnet/1").await.expect("a handshake");
+        let _control = opened(&mut connection, CONTROL, &hello).await;
+        assert_eq!(close_code(connection).await, CLOSED_FOR_VERSION);
+    }
+    assert_eq!(attacked.server.monitor().refusals().find(|(_, count)| *count > 0), Some(("version", 2)));
+    attacked.check_unaffected().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn client_refuses_server_without_credit() {
+    let (addr, config, _liar) = faulty_server(&WITHOUT_CREDIT, Vec::new()).await;
+    let error = ProbeClient::connect(addr, config).await.expect_err("no credit");
+    assert_eq!((error.kind(), error.executed()), (ErrorKind::Protocol, Executed::No));
+    assert!(error.to_string().contains("does not obey credit"), "{error}");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn version_mismatch_error_contains_the_servers_versions() {
     static NEWER: [u8; 28] = hello(2, 3);

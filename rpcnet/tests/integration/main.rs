@@ -107,7 +107,6 @@ mod shared_runtime;
 mod shutdown;
 mod slot_errors;
 mod slow_consumer;
-mod slow_reader_without_credit;
 mod sockets;
 mod spare_threads;
 mod start;

@@ -13,12 +13,12 @@ use crate::hostile::{
 };
 
 pub(super) async fn unused_grants(hostile: Hostile) {
-    swarm(hostile.with_credit(), 9, Windows::OPEN, async |peer, _| ask_for_memory(&peer, 4_000_000).await).await;
+    swarm(hostile, 9, Windows::OPEN, async |peer, _| ask_for_memory(&peer, 4_000_000).await).await;
 }
 
 /// Competes for the memory of small calls, which the well-behaved client also needs.
 pub(super) async fn unused_small_grants(hostile: Hostile) {
-    swarm(hostile.with_credit(), 30, Windows::OPEN, async |peer, _| ask_for_memory(&peer, 120_000).await).await;
+    swarm(hostile, 30, Windows::OPEN, async |peer, _| ask_for_memory(&peer, 120_000).await).await;
 }
 
 /// Announces requests of `bytes`, and never sends them.
@@ -35,7 +35,7 @@ pub(super) async fn deep_calls(hostile: Hostile) {
     let bytes = message.len() as u32;
     let fragments = message.chunks(64 << 10).flat_map(|part| frame(kind::FRAGMENT, part));
     let message = Bytes::from_iter(fragments.chain(frame(kind::MESSAGE, &[])));
-    swarm(hostile.with_credit(), 70, Windows::OPEN, async |peer, _| {
+    swarm(hostile, 70, Windows::OPEN, async |peer, _| {
         let call = async |depth| {
             let head = Request::new("keep", &[]).with_field(field::WAITING, bytes).with_field(field::DEPTH, depth);
             let (mut send, mut receive) = peer.open(CALL, &head.frame()).await?;
@@ -55,7 +55,7 @@ pub(super) async fn ungranted_responses(hostile: Hostile) {
     let size = arguments(Some(("bytes", &number(4_000_000))));
     let request = |id| Request::new("download", &size).with_id(id).with_field(field::PACED, 0).frame();
     let requests: Vec<u8> = (0..15).flat_map(request).collect();
-    swarm(hostile.with_credit(), 9, Windows::OPEN, async |peer, _| {
+    swarm(hostile, 9, Windows::OPEN, async |peer, _| {
         let _lane = peer.lane(&requests).await?;
         pending().await
     })
@@ -65,7 +65,7 @@ pub(super) async fn ungranted_responses(hostile: Hostile) {
 pub(super) async fn unused_frames(hostile: Hostile) {
     let unused = frame(kind::UNUSED, &[4_u64.to_le_bytes(), u64::MAX.to_le_bytes()].concat());
     let frames = [unused, grant(4, SCARCE)].concat();
-    swarm(hostile.with_credit(), 1, Windows::OPEN, async |mut peer, hostile| {
+    swarm(hostile, 1, Windows::OPEN, async |mut peer, hostile| {
         let upload = [Request::new("ignore", &[]).frame(), frame(kind::MESSAGE, &arguments(None))].concat();
         let _stream = peer.open(STREAMING, &upload).await?;
         flood(&mut peer.control.0, &hostile, &frames).await
@@ -74,7 +74,7 @@ pub(super) async fn unused_frames(hostile: Hostile) {
 }
 
 pub(super) async fn ignored_credit(hostile: Hostile) {
-    memory::unread_uploads(hostile.with_credit()).await;
+    memory::unread_uploads(hostile).await;
 }
 
 /// Claims to await large items, and grants no credit for them.
@@ -83,7 +83,7 @@ pub(super) async fn withheld_credit(hostile: Hostile) {
     let head = Request::new("items", &[]).with_field(field::CREDIT, 1000).frame();
     let call = [head, frame(kind::MESSAGE, &arguments(Some(("bytes", &number(4_000_000)))))].concat();
     let answers: Vec<u8> = (1..=STREAMS).flat_map(|number| grant(4 * number, AWAITED)).collect();
-    swarm(hostile.with_credit(), 9, Windows::OPEN, async |mut peer, _| {
+    swarm(hostile, 9, Windows::OPEN, async |mut peer, _| {
         let _streams = try_join_all((0..STREAMS).map(|_| peer.open(STREAMING, &call))).await?;
         loop {
             sleep(Duration::from_millis(100)).await;
@@ -94,7 +94,7 @@ pub(super) async fn withheld_credit(hostile: Hostile) {
 }
 
 pub(super) async fn credit_frames(hostile: Hostile) {
-    swarm(hostile.with_credit(), 1, Windows::OPEN, async |mut peer, hostile| {
+    swarm(hostile, 1, Windows::OPEN, async |mut peer, hostile| {
         flood(&mut peer.control.0, &hostile, &grant(4, 0)).await
     })
     .await;

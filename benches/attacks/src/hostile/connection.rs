@@ -29,8 +29,6 @@ pub(crate) struct Hostile {
     pub(crate) carrier: Carrier,
     pub(crate) log: Arc<Log>,
     pub(crate) endpoint: Endpoint,
-    /// The features of its hello frames.
-    features: u32,
     quic_tls: Arc<QuicClientConfig>,
     tcp_tls: Arc<rustls::ClientConfig>,
 }
@@ -70,18 +68,13 @@ impl Hostile {
         let quic_tls = Arc::new(tls.clone().try_into()?);
         tls.alpn_protocols = vec![b"qmux-02.rpcnet-1".to_vec()];
         let endpoint = Endpoint::client((ATTACKER, 0).into())?;
-        Ok(Self { server, carrier, log, endpoint, features: 0, quic_tls, tcp_tls: Arc::new(tls) })
+        Ok(Self { server, carrier, log, endpoint, quic_tls, tcp_tls: Arc::new(tls) })
     }
 
     /// Returns a copy of this attacker that uses a different address.
     pub(crate) fn with_address(&self, host: u8) -> Result<Self> {
         let endpoint = Endpoint::client((Ipv4Addr::new(127, 66, 1, host), 0).into())?;
         Ok(Self { endpoint, ..self.clone() })
-    }
-
-    /// Returns an attacker that promises to obey credit.
-    pub(crate) fn with_credit(self) -> Self {
-        Self { features: wire::OBEYS_CREDIT, ..self }
     }
 
     /// Makes a handshake.
@@ -148,7 +141,7 @@ impl Hostile {
     pub(crate) async fn connect(&self, windows: Windows) -> Result<Peer> {
         let link = self.handshake(windows).await.inspect_err(|_| self.log.refused())?;
         let (mut send, mut receive) = link.open_bi().await?;
-        send.write_all(&[&[wire::CONTROL], &wire::hello(self.features)[..]].concat()).await?;
+        send.write_all(&[&[wire::CONTROL], &wire::hello()[..]].concat()).await?;
         let (kind, payload) = read_frame(&mut receive).await.context("reading the server's hello")?;
         ensure!(kind == kind::HELLO && payload.starts_with(b"rpcn"), "the server did not respond with a hello");
         Ok(Peer { link, control: (send, receive) })

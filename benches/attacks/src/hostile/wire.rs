@@ -60,13 +60,13 @@ pub(crate) fn status(response: &[u8]) -> Result<(u32, u8)> {
 }
 
 /// Encodes a hello frame for protocol version 1 with large limits.
-pub(crate) fn hello(features: u32) -> Vec<u8> {
+pub(crate) fn hello() -> Vec<u8> {
     let mut payload = b"rpcn".to_vec();
     payload.extend_from_slice(&1_u16.to_le_bytes());
     payload.extend_from_slice(&1_u16.to_le_bytes());
     payload.extend_from_slice(&u32::MAX.to_le_bytes());
     payload.extend_from_slice(&u64::MAX.to_le_bytes());
-    payload.extend_from_slice(&features.to_le_bytes());
+    payload.extend_from_slice(&OBEYS_CREDIT.to_le_bytes());
     frame(kind::HELLO, &payload)
 }
 

@@ -338,7 +338,7 @@ mod tests {
     async fn a_parked_stream_needs_room_for_each_poll() {
         let polls = Arc::new(AtomicUsize::new(1));
         let budget = Box::new(Polls(Arc::clone(&polls)));
-        let responses = Arc::new(MessageQueue::of_responses(1 << 20, Recipient::Mute, Some(budget)));
+        let responses = Arc::new(MessageQueue::of_responses(1 << 20, Recipient::Remote { limit: None }, Some(budget)));
         let (publish, items) = futures::channel::mpsc::unbounded();
         let mut sending = pin!(send_items(items, &responses));
         assert!(poll!(&mut sending).is_pending());

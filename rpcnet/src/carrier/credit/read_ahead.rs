@@ -14,18 +14,16 @@ pub(crate) struct ReadAhead {
     /// Copies of the small chunks that follow `chunks`. Each would otherwise keep a larger buffer allocated.
     gathered: BytesMut,
     bytes: usize,
-    /// The number of bytes beyond which data stays in the carrier.
-    bytes_max: usize,
 }
 
 impl ReadAhead {
-    pub(crate) fn new(credit: Receiver, bytes_max: usize) -> Self {
-        Self { credit, chunks: VecDeque::new(), gathered: BytesMut::new(), bytes: 0, bytes_max }
+    pub(crate) fn new(credit: Receiver) -> Self {
+        Self { credit, chunks: VecDeque::new(), gathered: BytesMut::new(), bytes: 0 }
     }
 
     /// Returns whether more data may be taken from the carrier. Data beyond the credit stays there.
     pub(in crate::carrier) fn has_room(&self) -> bool {
-        self.bytes < self.bytes_max.min(self.credit.outstanding())
+        self.bytes < self.credit.outstanding()
     }
 
     pub(in crate::carrier) fn push(&mut self, chunk: Bytes) {

@@ -19,17 +19,6 @@ impl Exemption {
         exemption
     }
 
-    /// Creates an empty exemption for a request that is on its way to a director's queue.
-    pub(crate) fn of_forwarded(share: &Arc<Share>) -> Self {
-        Self::new(share, Cover::Forwarding, 0)
-    }
-
-    pub(super) fn grow_if_allowed(&mut self, bytes: usize) {
-        if self.share.standing(|standing| standing.allows_forwarded(bytes - self.bytes)) {
-            self.resize(bytes);
-        }
-    }
-
     pub(super) fn resize(&mut self, bytes: usize) {
         if bytes != self.bytes {
             let share = &self.share;

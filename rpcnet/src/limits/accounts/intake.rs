@@ -1,7 +1,7 @@
 //! The memory of streams and requests that arrive, for all entrances.
 //!
-//! A client that can wait announces a large message, which is then granted as a whole. The messages of other clients
-//! count as they arrive, and can be refused halfway. Entrances make the same calls for both.
+//! A client announces a large message, which is then granted as a whole. Data beyond a grant counts as it arrives, and
+//! can be refused halfway.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use super::{
     Claimant, Exemption, MemoryReservation, Precedence, SMALL_MESSAGE_BYTES, STREAM_BYTES, Share, Until, Use, Window,
     memory::Cover,
 };
-use crate::{RpcError, call::WindowMemory, wire::FIRST_CREDIT_BYTES};
+use crate::{RpcError, call::WindowMemory};
 
 impl MemoryReservation {
     /// Reserves the memory of a stream without a call, or of a lane.
@@ -28,24 +28,12 @@ impl MemoryReservation {
         Ok(reservation)
     }
 
-    /// Reserves a unary request of `bytes` that the client is already sending.
-    ///
-    /// # Errors
-    ///
-    /// Returns `Overloaded` if there is no memory.
-    pub(crate) fn expect_request(&mut self, bytes: usize) -> Result<(), RpcError> {
-        if self.share().can_wait() { self.grow_to(Use::Request, bytes) } else { Ok(()) }
-    }
-
     /// Waits until the client may send a request of `bytes`.
     ///
     /// # Errors
     ///
     /// Returns `Overloaded` if the wait has stalled, and might never end.
     pub(crate) async fn await_request(&mut self, bytes: usize, rank: Precedence) -> Result<(), RpcError> {
-        if !self.share().can_wait() {
-            return Ok(());
-        }
         self.release();
         self.acquire(Use::Request, bytes.max(1), rank).await
     }
@@ -57,11 +45,6 @@ impl MemoryReservation {
         }
     }
 
-    /// Returns whether the client may send an item of `bytes` before its handler asks for it.
-    pub(crate) fn expect_item(&mut self, bytes: usize) -> bool {
-        !self.share().can_wait() || self.resize(Use::Ahead, bytes)
-    }
-
     /// Waits until the client may send an item of `bytes` that its handler awaits.
     pub(crate) async fn await_item(&mut self, bytes: usize) {
         // Only requests are refused.
@@ -70,7 +53,7 @@ impl MemoryReservation {
 
     /// Returns whether the reservation comes from [`await_item`](Self::await_item).
     pub(crate) fn is_awaited_item(&self) -> bool {
-        self.bytes() > 0 && self.usage() == Use::Item && self.share().can_wait()
+        self.bytes() > 0 && self.usage() == Use::Item
     }
 
     /// Waits until a caller in this process may pass a request of `bytes`. A caller that `is_nested` is a handler of
@@ -117,31 +100,25 @@ pub(crate) struct ArrivingMessage<'a> {
     covered: usize,
     /// The bytes that cannot be refused.
     granted: usize,
-    forwarded: Option<&'a mut Exemption>,
 }
 
 impl<'a> ArrivingMessage<'a> {
-    /// Counts a call's first message. A client that can wait sends up to `unannounced` bytes without a grant.
-    pub(crate) fn request(
-        memory: &'a mut MemoryReservation,
-        unannounced: usize,
-        forwarded: Option<&'a mut Exemption>,
-    ) -> Self {
-        let forwarded = forwarded.filter(|_| !memory.share().can_wait());
-        Self { forwarded, ..Self::new(memory, Use::Request, unannounced) }
+    /// Counts a call's first message. A client sends up to `unannounced` bytes without a grant.
+    pub(crate) fn request(memory: &'a mut MemoryReservation, unannounced: usize) -> Self {
+        Self::new(memory, Use::Request, unannounced)
     }
 
     /// Counts an item for a handler's queue of `queue_bytes`.
     pub(crate) fn item(memory: &'a mut MemoryReservation, queue_bytes: usize) -> Self {
-        let usage = if memory.share().can_wait() && !memory.is_awaited_item() { Use::Ahead } else { Use::Item };
+        let usage = if memory.is_awaited_item() { Use::Item } else { Use::Ahead };
         Self::new(memory, usage, queue_bytes)
     }
 
     fn new(memory: &'a mut MemoryReservation, usage: Use, uncounted: usize) -> Self {
-        let covered = memory.bytes().max(if memory.share().can_wait() { uncounted } else { 0 });
+        let covered = memory.bytes().max(uncounted);
         // A message whose memory was granted cannot be refused for the data before and after it in its buffers.
         let granted = if covered > 1 { covered + SHARED_BYTES_MAX } else { 0 };
-        Self { memory, usage, arrived: 0, covered, granted, forwarded: None }
+        Self { memory, usage, arrived: 0, covered, granted }
     }
 
     /// Counts further `bytes`.
@@ -152,10 +129,6 @@ impl<'a> ArrivingMessage<'a> {
     pub(crate) fn add(&mut self, bytes: usize) -> Result<(), RpcError> {
         self.memory.record_progress(bytes);
         self.arrived += bytes;
-        if let Some(forwarded) = &mut self.forwarded {
-            // The requests of a burst arrive interleaved, so none of them reaches the director's queue early.
-            forwarded.grow_if_allowed(self.arrived);
-        }
         if self.arrived > self.granted {
             return self.memory.grow_to(self.usage, self.arrived);
         }
@@ -167,24 +140,9 @@ impl<'a> ArrivingMessage<'a> {
 }
 
 impl Share {
-    /// Returns the memory for the window of a stream of requests, and the bytes that may leave the carrier before the
-    /// handler reads them. `in_carrier` returns a window whose data stays in the carrier, and counts when it has arrived.
-    pub(crate) fn request_window(
-        self: &Arc<Self>,
-        claimant: Claimant,
-        in_carrier: impl FnOnce() -> Box<dyn WindowMemory>,
-    ) -> (Box<dyn WindowMemory>, usize) {
-        if self.can_wait() {
-            (Box::new(Window::new(self, claimant)), usize::MAX)
-        } else {
-            (in_carrier(), FIRST_CREDIT_BYTES)
-        }
-    }
-
-    /// Returns whether a stream's `window` is so small for lack of memory that it should not have an uncounted queue of
-    /// `queue_bytes`.
-    pub(crate) fn is_narrow(&self, window: usize, queue_bytes: usize) -> bool {
-        window < 2 * queue_bytes && self.can_wait()
+    /// Returns the memory for the window of a stream of requests.
+    pub(crate) fn request_window(self: &Arc<Self>, claimant: Claimant) -> Box<dyn WindowMemory> {
+        Box::new(Window::new(self, claimant))
     }
 
     /// Returns whether a caller in this process may produce items that its handler has not asked for.

@@ -7,8 +7,7 @@
 //!
 //! # Memory
 //!
-//! docs/FAILURES.md has the rules. One ledger without IO applies them for all entrances. Only this module knows whether
-//! a client waits or is refused.
+//! docs/FAILURES.md has the rules. One ledger without IO applies them for all entrances.
 //!
 //! | job | module |
 //! |---|---|
@@ -16,7 +15,7 @@
 //! | answer a claim: it is granted, waits or is refused | `limits/accounts/memory/rules`, `limits/accounts/memory/ledger/lines` |
 //! | decide whether a client has stalled, and which holder must make room | `limits/accounts/progress`, `limits/accounts/victims` |
 //! | hold memory, or a place in the line for it | `limits/accounts/reservation` |
-//! | hide from the entrances whether a client can wait | `limits/accounts/intake` |
+//! | count the streams and requests that arrive | `limits/accounts/intake` |
 //! | count decoded values, and let streams wait for their memory | `limits/accounts/decoding`, `call/decoded` |
 //! | grant and obey credit | `carrier/credit`, `call/credit` |
 //! | read a request only when there is memory for it | `session/serving/first_message`, `session/serving/requests` |

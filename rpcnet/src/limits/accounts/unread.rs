@@ -1,7 +1,7 @@
 //! Accounts for stream data that the carrier has received but the session cannot read yet.
 //!
-//! There is usually little such data, because streams are read as data arrives. But a client without credit fills the
-//! window of a stream whose handler does not read, and a client may leave a gap at the start of each stream. Data that the
+//! There is usually little such data, because streams are read as data arrives. But a client can ignore its credit and fill the
+//! window of a stream whose handler does not read, or leave a gap at the start of each stream. Data that the
 //! server has permitted never counts as stalled.
 
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -63,12 +63,11 @@ impl Credit {
 
     /// Returns the rules for the requests of a streaming call. `send_buffer_bytes` is the size of the carrier's buffer.
     pub(super) fn of_requests(&self, call: &StreamingCall, send_buffer_bytes: usize) -> RequestCredit<'_> {
-        match (self.server.obeys_credit(), self.server.limits_requests()) {
-            (false, _) => RequestCredit::Unsupported,
-            (true, false) => RequestCredit::Reports(&self.grants),
+        match self.server.limits_requests() {
+            false => RequestCredit::Reports(&self.grants),
             // A director leaves the requests in its server, which counts them.
-            (true, true) if call.forwarded_requests.is_some() => RequestCredit::Limits(&self.grants, 0),
-            (true, true) => RequestCredit::Limits(&self.grants, send_buffer_bytes),
+            true if call.forwarded_requests.is_some() => RequestCredit::Limits(&self.grants, 0),
+            true => RequestCredit::Limits(&self.grants, send_buffer_bytes),
         }
     }
 
@@ -79,9 +78,6 @@ impl Credit {
         stream: u64,
         share: Option<&Arc<dyn ClientMemory>>,
     ) -> (Option<CreditReceiver>, Flow) {
-        if !self.server.obeys_credit() {
-            return (None, Flow::None);
-        }
         let memory = self.pool.window(share.map(|share| Arc::clone(share).reserve_window()));
         let mut receiver = CreditReceiver::new(&self.grants, (stream, 0), memory, self.windows, self.path.min_rtt());
         if self.pool.is_used_up() {

@@ -11,7 +11,7 @@ use super::Connection;
 use crate::{
     Context, ErrorKind, Executed, PeerIdentity, RpcError,
     call::{ByteBudget, ClientMemory, Link},
-    carrier::{Connected, SendStream},
+    carrier::Connected,
     sys::{Runtime, sleep, spawn, unconstrained},
     wire::CloseCode,
 };
@@ -30,18 +30,8 @@ pub(crate) enum Direction {
 
 /// The state that a calling half needs if the peer makes calls, too.
 pub(super) struct Duplex {
-    /// The end of this stream tells the peer that this half is done. `None` if a task writes to the stream, and ends
-    /// it.
-    pub(super) control: Option<SendStream>,
     /// The parts for the serving half, until it is started.
     pub(super) incoming: Option<(Connected, Option<PeerIdentity>)>,
-}
-
-impl Duplex {
-    /// Ends the calling half. Returns whether a serving half will close the connection.
-    pub(super) fn finish(&mut self) -> bool {
-        self.incoming.is_none() && self.control.as_mut().is_none_or(|control| control.finish().is_ok())
-    }
 }
 
 impl Connection {

@@ -14,9 +14,8 @@ use crate::{
 };
 
 impl Connection {
-    /// Returns whether a call that has failed with `error` can be repeated to wait for memory. A director of 0.2.2 passes
-    /// the refusal of a worker on, but cannot let calls wait. A callback must not wait for memory, which the calls that
-    /// wait for it may hold.
+    /// Returns whether a call that has failed with `error` can be repeated to wait for memory. A server in Python or
+    /// TypeScript cannot let calls wait. A callback must not wait for memory, which the calls that wait for it may hold.
     pub fn can_wait_after(&self, error: &RpcError) -> bool {
         error.is_budget_full()
             && error.executed() == Executed::No

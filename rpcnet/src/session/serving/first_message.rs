@@ -11,7 +11,7 @@ use crate::{
     call::Reply,
     carrier::{FrameReceiver, SendStream},
     dispatch::AdmittedCall,
-    limits::{ArrivingMessage, CallCharge, CallState, Exemption, MemoryReservation, Precedence, Until, Use, Wait},
+    limits::{ArrivingMessage, CallCharge, CallState, MemoryReservation, Precedence, Until, Use, Wait},
     wire::{Body, Compression, Flow, FrameKind, Status, UNANNOUNCED_BYTES_MAX, decompress, frame_header},
 };
 
@@ -20,7 +20,6 @@ pub(super) struct FirstMessage<'a> {
     session: &'a Arc<Session>,
     deadline: Option<Instant>,
     rank: Precedence,
-    is_forwarded: bool,
     flow: Flow,
     compression: Compression,
     method: &'static str,
@@ -34,15 +33,7 @@ impl<'a> FirstMessage<'a> {
         compression: Compression,
     ) -> Self {
         let rank = Precedence::Priority(Reverse(call.metadata.priority().unwrap_or(0)));
-        Self {
-            session,
-            deadline: call.deadline,
-            rank,
-            is_forwarded: call.route.workers.is_some(),
-            flow,
-            compression,
-            method: call.route.name,
-        }
+        Self { session, deadline: call.deadline, rank, flow, compression, method: call.route.name }
     }
 
     /// Reads the message and decompresses it, unless the deadline passes or the server stops. The inner error is a reply
@@ -51,13 +42,12 @@ impl<'a> FirstMessage<'a> {
         &self,
         (frames, send): (&mut FrameReceiver, &mut SendStream),
         mut permit: CallCharge,
-        forwarded: &mut Exemption,
     ) -> Result<Result<(Body, CallCharge), Reply>, RpcError> {
         let session = self.session;
         permit.memory.set_until(Until::Transferred);
         let read = tokio::select! {
             biased;
-            read = self.receive(frames, send, &mut permit.memory, forwarded) => read,
+            read = self.receive(frames, send, &mut permit.memory) => read,
             () = sleep_until_some(self.deadline) => {
                 let waited = permit.memory.bytes() == 0;
                 return Ok(Err(Reply::status(Status::Expired, if waited { WAITED_FOR_MEMORY } else { "" })));
@@ -97,7 +87,6 @@ impl<'a> FirstMessage<'a> {
         frames: &mut FrameReceiver,
         send: &mut SendStream,
         memory: &mut MemoryReservation,
-        forwarded: &mut Exemption,
     ) -> Result<Body, RpcError> {
         let share = &self.session.share;
         let mut unannounced = 0;
@@ -106,7 +95,7 @@ impl<'a> FirstMessage<'a> {
                 self.wait_for_memory(size as usize, frames, memory).await?;
                 send.send(Bytes::copy_from_slice(&frame_header(FrameKind::Continue, 0))).await?;
             }
-            Flow::Size(size) => memory.expect_request(self.checked(size as usize)?)?,
+            Flow::Size(size) => memory.grow_to(Use::Request, self.checked(size as usize)?)?,
             _ if frames.read_ahead.is_some() => {
                 memory.await_data();
                 unannounced = UNANNOUNCED_BYTES_MAX;
@@ -121,7 +110,7 @@ impl<'a> FirstMessage<'a> {
             frames.expect_message(size);
         }
         memory.await_data();
-        let arriving = ArrivingMessage::request(memory, unannounced, self.is_forwarded.then_some(forwarded));
+        let arriving = ArrivingMessage::request(memory, unannounced);
         incoming::message(share, frames, arriving).await?.ok_or_else(|| FrameKind::End.unexpected())
     }
 

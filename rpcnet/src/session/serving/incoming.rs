@@ -13,17 +13,14 @@ use crate::{
 };
 
 impl Session {
-    /// Starts granting credit for the requests of a streaming call, if the client obeys it.
+    /// Starts granting credit for the requests of a streaming call.
     pub(super) fn grant_credit(&self, frames: &mut FrameReceiver, claimant: Claimant) {
-        if !self.obeys_credit() {
-            return;
-        }
-        let (memory, buffered_max) = self.share.request_window(claimant, || self.request_windows.window(None));
+        let memory = self.share.request_window(claimant);
         let round_trip = self.carrier.path().min_rtt();
         let mut credit = CreditReceiver::new(&self.credits, frames.position(), memory, self.host.windows, round_trip);
         // The data that has arrived with the head may have used up the first credit.
         credit.on_read(0);
-        frames.read_ahead = Some(Box::new(ReadAhead::new(credit, buffered_max)));
+        frames.read_ahead = Some(Box::new(ReadAhead::new(credit)));
     }
 
     /// Releases the window of a stream of requests. Returns its credit, if it had any.

@@ -15,7 +15,7 @@ use crate::{
     call::Reply,
     carrier::{FrameReceiver, SendStream},
     dispatch::{AdmittedCall, Arrival, ReplyFuture, Starter, count_late_refusal, no_memory},
-    limits::{CallCharge, Charge, Claimant, DECODING_PAUSE, Exemption, MemoryReservation, Resource, Until},
+    limits::{CallCharge, Charge, Claimant, DECODING_PAUSE, MemoryReservation, Resource, Until},
     wire::{Body, Compression, Flow, FrameKind, RequestHead},
 };
 
@@ -59,19 +59,18 @@ pub(super) async fn serve(
     let counted = is_streaming.then(|| session.count_stream());
     // The call counts towards the limits from here on, because a partially received message takes memory as well.
     let permit = arrival.record(&session.share, claimant);
-    let mut forwarded = Exemption::of_forwarded(&session.share);
     let read = match admitted.route.raw && is_streaming {
         // Raw handlers have no arguments, so all messages are requests.
         true => Ok((Body::default(), permit)),
         false => {
             let first = FirstMessage::new(session, &admitted, flow, compression);
-            first.read((&mut frames, &mut send), permit, &mut forwarded).await?
+            first.read((&mut frames, &mut send), permit).await?
         }
     };
     let (message, permit) = match read {
         Ok(read) => read,
         Err(refusal) => {
-            drop((forwarded, stream));
+            drop(stream);
             count_late_refusal(&session.share, &refusal);
             return refuse(session, frames, send, head.call_id, refusal).await.map(|()| None);
         }
@@ -86,7 +85,6 @@ pub(super) async fn serve(
     open.start(call.context());
     let method = call.context().method();
     let CountedReply(reply, memory) = run(session, &mut frames, call, permit, Arc::clone(&stream)).await;
-    drop(forwarded);
     delay_repetition(session, flow, &reply).await;
     let reply = reply.bounded(session.response_bytes_max(), method);
     let mut memory = memory.unwrap_or_else(|| MemoryReservation::new(&session.share, Until::Transferred));

@@ -8,7 +8,7 @@ use super::Session;
 use crate::{
     call::Reply,
     carrier::Subscription,
-    wire::{Flow, ResponseHead},
+    wire::{Flow, LANE_MESSAGE_BYTES_MAX, ResponseHead},
 };
 
 /// The wait between the head of a response and its message.
@@ -28,7 +28,7 @@ impl Session {
     ) -> (ResponseHead, Option<Pause>) {
         let mut head = reply.head(call_id);
         let bytes = reply.original_bytes();
-        if !is_paced || !self.share.holds_back(bytes) {
+        if !is_paced || bytes <= LANE_MESSAGE_BYTES_MAX {
             return (head, None);
         }
         let granted = Arc::new(SetOnce::new());

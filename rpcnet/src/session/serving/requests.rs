@@ -68,7 +68,7 @@ async fn read_requests(
     let mut memory = MemoryReservation::of_call(share, Until::Transferred, claimant);
     let mut queue_bytes = QUEUE_BYTES_MAX;
     loop {
-        if mem::replace(&mut queue_bytes, queue_bytes_of(session, frames)) != queue_bytes {
+        if mem::replace(&mut queue_bytes, queue_bytes_of(frames)) != queue_bytes {
             requests.set_bytes_max(queue_bytes);
         }
         let read = match reading_ahead(frames, handler, wait_for_room(share, handler)).await? {
@@ -107,13 +107,9 @@ async fn read_requests(
 }
 
 /// Returns the size of the handler's queue. It is not counted, so a stream with a small window gets a small one.
-fn queue_bytes_of(session: &Session, frames: &FrameReceiver) -> usize {
+fn queue_bytes_of(frames: &FrameReceiver) -> usize {
     let window = frames.read_ahead.as_ref().map(|ahead| ahead.credit.window());
-    if window.is_some_and(|window| session.share.is_narrow(window, QUEUE_BYTES_MAX)) {
-        UNANNOUNCED_BYTES_MAX
-    } else {
-        QUEUE_BYTES_MAX
-    }
+    if window.is_some_and(|window| window < 2 * QUEUE_BYTES_MAX) { UNANNOUNCED_BYTES_MAX } else { QUEUE_BYTES_MAX }
 }
 
 /// Reads the next request into `memory`. Returns `None` after the last one.
@@ -125,9 +121,9 @@ async fn read_request(
     queue_bytes: usize,
 ) -> Result<Option<Body>, RpcError> {
     let share = &session.share;
-    let size = if frames.read_ahead.is_some() { incoming::announced_size(share, frames).await? } else { None };
+    let size = incoming::announced_size(share, frames).await?;
     if let Some(size) = size.filter(|size| *size > queue_bytes) {
-        if !memory.expect_item(size) {
+        if !memory.resize(Use::Ahead, size) {
             reading_ahead(frames, handler, Box::pin(reserve_for_handler(handler, memory, size))).await?;
         }
         frames.grant_message(size);
@@ -168,7 +164,7 @@ async fn reserve_for_handler(handler: &StreamingHandler, memory: &mut MemoryRese
 
 async fn reserve_ahead_or_awaited(handler: &StreamingHandler, memory: &mut MemoryReservation, size: usize) {
     while timeout(ROOM_AHEAD_INTERVAL, poll_fn(|cx| handler.requests.poll_awaited(cx))).await.is_err() {
-        if memory.expect_item(size) {
+        if memory.resize(Use::Ahead, size) {
             return;
         }
     }

@@ -45,20 +45,18 @@ impl<'a> ServedStream<'a> {
         permit: CallCharge,
         (open, counted, memory): (StreamRegistration<'a>, CountGuard<'a>, Arc<MemoryReservation>),
     ) -> Self {
-        let obeys_credit = session.obeys_credit();
         let recipient = match flow {
-            _ if !obeys_credit => Recipient::Mute,
             Flow::Credit(bytes) => Recipient::Remote { limit: Some(bytes.into()) },
             _ => Recipient::Remote { limit: None },
         };
         let route = admitted.route;
-        let reports_progress = obeys_credit && (route.raw || route.kind == MethodKind::ClientStreaming);
+        let reports_progress = route.raw || route.kind == MethodKind::ClientStreaming;
         let resumable = route.can_move().then(|| session.host.accounts.life.begin(Unfinished::ResumableStream));
         let kept = (resumable, permit, Arc::clone(&memory));
         let handler = session.gate.start_streaming(admitted, arguments, recipient, kept, |context| open.start(context));
         handler.responses.buffer_beyond_credit(session.carrier.send_buffer_bytes() + 2 * QUEUE_BYTES_MAX);
         let responses: Weak<MessageQueue> = Arc::downgrade(&handler.responses);
-        let credit = obeys_credit.then(|| session.credits.subscribe(send.id(), responses)).flatten();
+        let credit = session.credits.subscribe(send.id(), responses);
         let send = Outlet::new(session, send, &handler.responses);
         let frames = Box::new(frames);
         Self {

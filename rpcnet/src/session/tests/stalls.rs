@@ -95,7 +95,7 @@ impl Staller {
 async fn greet(connection: &carrier::Connection) -> carrier::Stream {
     let (receive, mut control) = connection.open().await.expect("a stream");
     let mut hello = BytesMut::from(&[StreamKind::Control.byte()][..]);
-    Hello::new(0, u64::MAX).with_credit(true, false).put(&mut hello);
+    Hello::new(0, u64::MAX).with_credit(false).put(&mut hello);
     control.send(hello.freeze()).await.expect("room");
     settle().await;
     (receive, control)

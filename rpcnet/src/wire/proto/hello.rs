@@ -124,10 +124,9 @@ impl Hello {
         self.features & OUTLOOKS != 0
     }
 
-    /// Announces that the sender obeys credit. A server with `limits_requests` also grants it.
-    pub(crate) const fn with_credit(self, obeys: bool, limits_requests: bool) -> Self {
-        let features = if obeys { CREDIT } else { 0 } | if limits_requests { LIMITED_REQUESTS } else { 0 };
-        Self { features: self.features | features, ..self }
+    /// Announces that the sender obeys credit, which every peer must. A server with `limits_requests` also grants it.
+    pub(crate) const fn with_credit(self, limits_requests: bool) -> Self {
+        Self { features: self.features | CREDIT | if limits_requests { LIMITED_REQUESTS } else { 0 }, ..self }
     }
 
     /// Returns whether the sender obeys credit.
@@ -137,7 +136,7 @@ impl Hello {
 
     /// Returns whether requests to this server need credit.
     pub(crate) const fn limits_requests(&self) -> bool {
-        self.obeys_credit() && self.features & LIMITED_REQUESTS != 0
+        self.features & LIMITED_REQUESTS != 0
     }
 
     /// Announces that a client with calls in flight probes a silent server after their quiet time, and has not asked

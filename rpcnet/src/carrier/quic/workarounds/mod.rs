@@ -56,7 +56,6 @@
 //! | A client's port may not change across 1024 | `workarounds/system_ports.rs` | `behaviour::port_may_not_change_across_1024` |
 //! | A client with a reserved IPv4 address may not move | `workarounds/reserved_addresses.rs` | `on_migration_attempt` in `core/path/migration.rs` |
 //! | These rules cannot be replaced | `workarounds/system_ports.rs` | `path_migration` in `quic/provider.rs` |
-//! | A window moves in steps of a tenth | `workarounds/slow_readers.rs` | `ReceiveStreamFlowController` in `transport/stream/receive_stream.rs` |
 //! | IPv6 addresses have no zone | `interface` in `udp/socket.rs` | `behaviour::addresses_lose_their_zone` |
 //! | Pacing depends on the smoothed round-trip time | `congestion.rs`, `LOCAL_RTT_MAX` in `carrier/path.rs` | `behaviour::smoothed_round_trip_time_decides_on_pacing` |
 //!
@@ -95,7 +94,6 @@ mod reassembly;
 pub(super) mod reserved_addresses;
 mod send_buffer;
 mod sent_buffers;
-mod slow_readers;
 mod stream;
 pub(super) mod system_ports;
 #[cfg(test)]

@@ -27,7 +27,6 @@ use std::{
         Arc,
         atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering},
     },
-    time::Duration,
 };
 
 use parking_lot::Mutex;
@@ -49,7 +48,6 @@ use tokio::sync::Notify;
 use super::{
     new_streams::{NewStreams, StreamIds, opens_forbidden, stream_type},
     reserved_addresses,
-    slow_readers::{SlowReaders, append_limit},
 };
 use crate::{carrier::flow_control::Windows, limits::Accounts};
 
@@ -83,8 +81,6 @@ struct FilterState {
     has_limit: AtomicBool,
     /// The number of bytes by which the limits of that packet's bidirectional streams are lowered in addition.
     narrowing: AtomicU32,
-    /// A stream and its limit, which that packet announces in addition.
-    added_limit: Mutex<Option<(u64, u64)>>,
     /// Whether `forbidden` applies to the packet that is being read.
     is_restricted: AtomicBool,
     /// The streams that this packet must not open, and the address of its connection.
@@ -141,17 +137,12 @@ impl Subscriber for FrameObserver {
     }
 
     #[inline]
-    fn on_frame_sent(&mut self, received: &mut Received, meta: &ConnectionMeta, sent: &events::FrameSent) {
-        let narrowing = if received.is_wide { 0 } else { self.windows.stream_max - self.windows.stream };
-        match sent.frame {
-            events::Frame::MaxStreamData { .. } => {}
-            events::Frame::Ping { .. } if narrowing > 0 => {
-                *self.state.added_limit.lock() = received.next_limit(meta.timestamp.duration_since_start());
-            }
-            _ => return,
+    fn on_frame_sent(&mut self, received: &mut Received, _: &ConnectionMeta, sent: &events::FrameSent) {
+        if let events::Frame::MaxStreamData { .. } = sent.frame {
+            let narrowing = if received.is_wide { 0 } else { self.windows.stream_max - self.windows.stream };
+            self.state.has_limit.store(true, Ordering::Relaxed);
+            self.state.narrowing.store(narrowing as u32, Ordering::Relaxed);
         }
-        self.state.has_limit.store(true, Ordering::Relaxed);
-        self.state.narrowing.store(narrowing as u32, Ordering::Relaxed);
     }
 
     fn on_packet_skipped(&mut self, received: &mut Received, _: &ConnectionMeta, skipped: &events::PacketSkipped) {
@@ -223,9 +214,6 @@ impl PacketInterceptor for PacketFilter {
                 self.reserve,
                 self.state.narrowing.load(Ordering::Relaxed),
             );
-            if let Some((stream, limit)) = self.state.added_limit.lock().take() {
-                append_limit(payload, stream, limit - u64::from(self.reserve));
-            }
         }
     }
 }
@@ -335,7 +323,6 @@ pub(crate) struct Received {
     packets_received: usize,
     /// Whether bidirectional streams get the whole window that QUIC enforces.
     pub(crate) is_wide: bool,
-    slow_readers: SlowReaders,
     is_refused: bool,
 }
 
@@ -389,14 +376,6 @@ impl Received {
             new.count(&self.next_ids);
         }
         self.add_progress(unread as usize);
-    }
-
-    /// Returns a narrowed stream whose limit is due, and that limit.
-    #[cold]
-    fn next_limit(&mut self, now: Duration) -> Option<(u64, u64)> {
-        let streams = self.streams.iter().filter(|(id, stream)| is_bidirectional(**id) && stream.end > 0);
-        let read = streams.filter_map(|(id, stream)| Some((*id, stream.position()?.0)));
-        self.slow_readers.next(read, now).map(|(id, read)| (id, read + self.windows.stream))
     }
 
     fn add_packet(&mut self) {

@@ -218,7 +218,7 @@ impl Standing<'_> {
 
     /// Returns the credit that clients that serve have for their streams of responses.
     pub(crate) fn response_credit(&self) -> LimitUsage {
-        self.covered_by(Cover::Unread)
+        self.usage(|totals| totals.covered[Cover::Unread as usize])
     }
 
     /// Returns the bytes that no queue covers.
@@ -229,10 +229,6 @@ impl Standing<'_> {
     /// Returns all bytes, even if another limit covers them.
     pub(crate) fn held(&self) -> LimitUsage {
         self.usage(Totals::held)
-    }
-
-    pub(crate) fn has_large_request(&self) -> bool {
-        [Size::Medium, Size::Large].into_iter().any(|size| self.connection[(Use::Request, size)] > 0)
     }
 
     /// Returns the bytes of one use.
@@ -263,16 +259,6 @@ impl Standing<'_> {
     pub(crate) fn allows_undecoded(&self, more: usize) -> bool {
         let messages = self.server.in_budget().saturating_sub(self.server.held_for(Use::Overhead));
         messages + more <= self.limits.budget / 2
-    }
-
-    /// Returns whether a director's queue may cover `more` bytes of requests that are still arriving.
-    pub(crate) fn allows_forwarded(&self, more: usize) -> bool {
-        let forwarded = self.covered_by(Cover::Forwarding).with(more);
-        forwarded.server / FORWARDED_BUDGETS <= self.limits.budget
-    }
-
-    fn covered_by(&self, cover: Cover) -> LimitUsage {
-        self.usage(|totals| totals.covered[cover as usize])
     }
 
     fn usage(&self, of: impl Fn(&Totals) -> usize) -> LimitUsage {
@@ -354,9 +340,6 @@ const CONNECTION_AHEAD_PART: usize = 4;
 /// The part of the free room for such data that one stream may take. A connection thus has
 /// room for two streams with the largest window.
 const STREAM_AHEAD_PART: usize = 2 * CONNECTION_AHEAD_PART;
-
-/// The cover of forwarded requests, as a multiple of the budget. By default, a client's queue fits into it.
-const FORWARDED_BUDGETS: usize = 2;
 
 #[cfg(test)]
 mod tests {

@@ -45,8 +45,6 @@ impl Size {
 pub(crate) enum Cover {
     /// The queue of a handler's client, or the memory of a gateway.
     Queue,
-    /// The queue of a director, which the request will reach when it has arrived.
-    Forwarding,
     /// The limit of unread data, which counts the responses of a client when they arrive. Their credit takes from the
     /// budget, but is no excess.
     Unread,
@@ -82,10 +80,9 @@ impl Totals {
         self.by_use[usage as usize].iter().sum()
     }
 
-    /// Returns the bytes that no queue covers. A request can have both of these covers.
+    /// Returns the bytes that no queue covers.
     pub(super) fn charged(&self) -> usize {
-        let [queue, forwarding, _] = self.covered;
-        self.held.saturating_sub(queue.max(forwarding))
+        self.held.saturating_sub(self.covered[Cover::Queue as usize])
     }
 
     /// Returns the bytes that count towards the budget, and not towards the reserve.
