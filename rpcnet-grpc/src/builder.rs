@@ -215,16 +215,6 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
         self
     }
 
-    /// Sets how many streams from remote servers may wait for clients that have not read for a second. Beyond it, the
-    /// stream that has waited longest ends with `RESOURCE_EXHAUSTED`.
-    ///
-    /// By default, only the streams from servers of 0.2.2 and earlier are limited, to 16. Each of them can occupy 1 MiB
-    /// of the [window](rpcnet::ClientConfigBuilder::with_connection_window_size) that all calls to its server share.
-    pub fn with_max_stalled_streams(mut self, streams: usize) -> Self {
-        self.settings.stalled_streams_max = Some(streams);
-        self
-    }
-
     /// Sets how long a client may pause before its first request or within a message, and how long it may leave its
     /// socket unread (default: 30 s).
     pub fn with_stall_timeout(mut self, timeout: Duration) -> Self {

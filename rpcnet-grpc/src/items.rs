@@ -1,4 +1,4 @@
-//! Passes a stream of responses on, until its client stalls, its upload is evicted or the gateway shuts down.
+//! Passes a stream of responses on, until its upload is evicted or the gateway shuts down.
 
 use std::{
     sync::Arc,
@@ -11,11 +11,10 @@ use futures::{
     FutureExt, StreamExt,
     stream::{self, BoxStream},
 };
-use rpcnet::{ErrorKind, Executed, RpcError};
-use rpcnet_gateway::{DrainPhase, InFlight, StalledStreams};
-use tokio::{sync::mpsc, task::JoinSet};
+use rpcnet::Executed;
+use rpcnet_gateway::{DrainPhase, InFlight};
 
-use crate::{batch::Items, errors, exchange::Exchange, http2::Eviction};
+use crate::{errors, exchange::Exchange, http2::Eviction};
 
 pub(crate) type Responses<T> = BoxStream<'static, Result<T, ConnectError>>;
 
@@ -54,33 +53,4 @@ pub(crate) fn bypass(mut envelopes: Responses<Bytes>, exchange: Arc<Exchange>) -
         // The body returns them instead, so it is polled again.
         Poll::Pending
     }))
-}
-
-/// Reads the items in a task, which can cancel the call while the HTTP server does not poll the response.
-pub(crate) fn evictable(mut items: Items, stalled: Arc<StalledStreams>) -> Items {
-    let (sender, mut batches) = mpsc::channel(1);
-    let mut task = JoinSet::new();
-    task.spawn(async move {
-        loop {
-            let Some(Ok(room)) = stalled.wait(sender.reserve()).await else { return Pump::Evicted };
-            let Some(batch) = items.next().await else { return Pump::Complete };
-            let is_last = batch.as_ref().map_or(true, |batch| batch.is_last);
-            room.send(batch);
-            if is_last {
-                return Pump::Complete;
-            }
-        }
-    });
-    let eviction = async move {
-        let is_complete = matches!(task.join_next().await, Some(Ok(Pump::Complete)));
-        let evicted = || RpcError::of_channel(ErrorKind::Overloaded, Executed::Yes, "the client does not read");
-        stream::iter((!is_complete).then(|| Err(evicted())))
-    };
-    stream::poll_fn(move |cx| batches.poll_recv(cx)).chain(eviction.flatten_stream()).boxed()
-}
-
-/// How the task that reads the items has ended.
-enum Pump {
-    Complete,
-    Evicted,
 }

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use connectrpc::{CompressionRegistry, Protocol};
 use rpcnet::{Channel, Metadata};
-use rpcnet_gateway::{BrowserPolicy, Budget, Drain, LocalServer, StalledStreams};
+use rpcnet_gateway::{BrowserPolicy, Budget, Drain, LocalServer};
 use tokio::task::JoinSet;
 
 use crate::{compression, mounted::Awaited};
@@ -18,7 +18,6 @@ pub(crate) struct Settings {
     pub(crate) calls_per_connection_max: u32,
     /// `None` selects the default of `rpcnet-protobuf`.
     pub(crate) depth_max: Option<u16>,
-    pub(crate) stalled_streams_max: Option<usize>,
     pub(crate) stall_timeout: Duration,
     pub(crate) idle_timeout: Duration,
     /// `None` selects the default of the channel.
@@ -38,7 +37,6 @@ impl Default for Settings {
             max_connections: 10_000,
             calls_per_connection_max: 1024,
             depth_max: None,
-            stalled_streams_max: None,
             stall_timeout: Duration::from_secs(30),
             idle_timeout: rpcnet_gateway::IDLE_TIMEOUT,
             default_timeout: None,
@@ -80,8 +78,6 @@ pub(crate) struct State {
     pub(crate) grpc_compression: CompressionRegistry,
     /// The protocol limits the metadata of calls to a remote server.
     pub(crate) metadata_bytes_max: usize,
-    /// `None` for a server in the same process, where streams share no connection.
-    pub(crate) stalled: Option<Arc<StalledStreams>>,
     /// Whether the channel leads to a server in the same process that requires a login.
     pub(crate) has_login: bool,
     /// The task that shuts the gateway down with a server in the same process.
@@ -102,7 +98,6 @@ impl State {
             grpc_compression: compression::registry(Protocol::Grpc),
             awaited: Arc::default(),
             metadata_bytes_max: if server.is_some() { Metadata::LOCAL_BYTES_MAX } else { Metadata::MAX_BYTES },
-            stalled: server.is_none().then(|| Arc::new(StalledStreams::new(settings.stalled_streams_max))),
             has_login: server.as_ref().is_some_and(LocalServer::requires_login),
             _attached: server.map(|server| drain.follow(server)),
             drain,

@@ -5,11 +5,11 @@ use std::{convert::Infallible, sync::Arc, time::Duration};
 use futures::{FutureExt, StreamExt, stream};
 use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::{
-    Response, StatusCode,
+    Response,
     body::{Bytes, Frame},
     header::{CONTENT_TYPE, HeaderValue},
 };
-use rpcnet::{Channel, ErrorKind, Executed, channels::JsonStream};
+use rpcnet::{Channel, Executed, channels::JsonStream};
 use rpcnet_gateway::DrainPhase;
 use tokio::{sync::mpsc, task::JoinSet, time::timeout};
 
@@ -89,13 +89,8 @@ async fn pump<C>(
     sender: mpsc::Sender<Bytes>,
 ) -> Result<(), Problem> {
     loop {
-        let room = sender.reserve();
-        let room = if state.stalled.limits(&items) { state.stalled.wait(room).await } else { Some(room.await) };
-        let Some(Ok(room)) = room else {
-            let message = "the client does not read the stream: see `GatewayBuilder::with_max_stalled_streams`";
-            let problem = Problem::new(StatusCode::INTERNAL_SERVER_ERROR, ErrorKind::Overloaded, message);
-            return Err(problem.with_executed(Executed::Yes));
-        };
+        // Nobody reads the last event if the body is gone.
+        let Ok(room) = sender.reserve().await else { return Err(Problem::stopped(Executed::Yes)) };
         let mut batch = String::new();
         let mut next = timeout(HEARTBEAT, items.next()).await.ok();
         let end = loop {

@@ -227,16 +227,6 @@ impl<C: Channel> GatewayBuilder<C> {
         self
     }
 
-    /// Sets how many event streams may wait for clients that have not read for a second. Beyond it, the stream that has
-    /// waited longest ends with an error of the kind `OVERLOADED`.
-    ///
-    /// By default, only the streams from servers of 0.2.2 and earlier are limited, to 16. Each of them can occupy 1 MiB
-    /// of the [window](rpcnet::ClientConfigBuilder::with_connection_window_size) that all calls to its server share.
-    pub fn with_max_stalled_streams(mut self, streams: usize) -> Self {
-        self.settings.stalled_streams_max = Some(streams);
-        self
-    }
-
     /// Sets the title of the OpenAPI document (default: the names of the services).
     pub fn with_title(mut self, title: impl Into<String>) -> Self {
         self.settings.title = Some(title.into());

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use rpcnet::Channel;
-use rpcnet_gateway::{Account, BrowserPolicy, Drain, LocalServer, StalledStreams};
+use rpcnet_gateway::{Account, BrowserPolicy, Drain, LocalServer};
 use tokio::{sync::Semaphore, task::JoinSet};
 
 use crate::catalog::Catalog;
@@ -14,7 +14,6 @@ pub(crate) struct Settings {
     /// `None` selects the default, which depends on `streams_max`.
     pub(crate) max_connections: Option<usize>,
     pub(crate) streams_max: usize,
-    pub(crate) stalled_streams_max: Option<usize>,
     pub(crate) stall_timeout: Duration,
     pub(crate) idle_timeout: Option<Duration>,
     pub(crate) default_idle_timeout: Duration,
@@ -38,7 +37,6 @@ impl Default for Settings {
             request_bytes_max: 1 << 20,
             max_connections: None,
             streams_max: 1000,
-            stalled_streams_max: None,
             stall_timeout: Duration::from_secs(30),
             idle_timeout: None,
             default_idle_timeout: rpcnet_gateway::IDLE_TIMEOUT,
@@ -69,7 +67,6 @@ pub(crate) struct State<C> {
     _attached: Option<JoinSet<()>>,
     /// A permit for each stream that can still be started.
     pub(crate) streams: Arc<Semaphore>,
-    pub(crate) stalled: StalledStreams,
     /// The memory budget for large requests.
     pub(crate) request_memory: Arc<Account>,
     /// The memory budget for large responses. It is separate, because clients without a valid token can use up the one
@@ -89,7 +86,6 @@ impl<C: Channel> State<C> {
             catalog,
             drain,
             streams: Arc::new(Semaphore::new(settings.streams_max.min(Semaphore::MAX_PERMITS))),
-            stalled: StalledStreams::new(settings.stalled_streams_max),
             request_memory: Account::for_everyone(body_bytes_max),
             response_memory: Account::for_everyone(body_bytes_max),
             event_memory: Account::for_everyone(body_bytes_max.saturating_mul(4)),

@@ -16,13 +16,11 @@ pub(crate) struct Report {
     program: Program,
 }
 
-/// Endpoints of 0.2.2 and earlier lack the fields that have a default.
 #[derive(Deserialize)]
 struct Program {
     ready: bool,
     reasons: Vec<Reason>,
     servers: Vec<Server>,
-    #[serde(default)]
     outgoing: Vec<Outgoing>,
 }
 
@@ -37,7 +35,6 @@ struct Server {
     address: String,
     calls: u64,
     connections: u64,
-    #[serde(default)]
     methods: Vec<Method>,
     clients: Vec<Client>,
 }
@@ -48,8 +45,6 @@ struct Method {
     calls: u64,
     oldest_seconds: Option<f64>,
     overdue_seconds: Option<f64>,
-    /// Earlier servers do not report it.
-    #[serde(default)]
     needs_slots: bool,
     waiting: BTreeMap<String, u64>,
     errors: Vec<Failures>,
@@ -70,9 +65,9 @@ struct Client {
     carrier: String,
     name: Option<String>,
     calls: u64,
-    recent_calls: Option<u64>,
-    recent_request_bytes: Option<u64>,
-    recent_response_bytes: Option<u64>,
+    recent_calls: u64,
+    recent_request_bytes: u64,
+    recent_response_bytes: u64,
     round_trip_seconds: Option<f64>,
 }
 
@@ -140,7 +135,7 @@ impl fmt::Display for Server {
         table(f, ["METHOD", "ERROR", "COUNT", "LAST", "DEPENDENCY"], errors)?;
         let clients = self.clients.iter().take(CLIENTS_SHOWN).map(|client| {
             let recent = [client.recent_calls, client.recent_request_bytes, client.recent_response_bytes];
-            let [calls, received, sent] = recent.map(optional);
+            let [calls, received, sent] = recent.map(|count| count.to_string());
             let round_trip = optional(client.round_trip_seconds.map(time));
             let name = client.name.clone().unwrap_or_default();
             [
@@ -202,12 +197,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn status_of_an_earlier_endpoint_is_shown_and_its_text_forges_no_row() {
-        let client = r#"{"address": "10.0.0.1:1", "carrier": "tcp", "name": "a\nready", "calls": 2}"#;
-        let server = format!(r#"{{"address": "[::]:7443", "calls": 2, "connections": 1, "clients": [{client}]}}"#);
-        let status = format!(r#"{{"ready": true, "reasons": [], "servers": [{server}]}}"#);
+    fn text_of_an_endpoint_forges_no_row() {
+        let client = r#"{"address": "10.0.0.1:1", "carrier": "tcp", "name": "a\nready", "calls": 2,
+            "recent_calls": 3, "recent_request_bytes": 4, "recent_response_bytes": 5}"#;
+        let server = format!(
+            r#"{{"address": "[::]:7443", "calls": 2, "connections": 1, "methods": [], "clients": [{client}]}}"#
+        );
+        let status = format!(r#"{{"ready": true, "reasons": [], "outgoing": [], "servers": [{server}]}}"#);
         let text = Report::parse(status.as_bytes()).expect("valid").to_string();
         let row = Vec::from_iter(text.lines().last().expect("a row").split_whitespace());
-        assert_eq!(row, ["10.0.0.1:1", "tcp", "2", "-", "-", "-", "-", r"a\nready"]);
+        assert_eq!(row, ["10.0.0.1:1", "tcp", "2", "3", "4", "5", "-", r"a\nready"]);
     }
 }

@@ -33,7 +33,7 @@ trait Director {
     ) -> Result<u64, String>;
 }
 
-/// The lease of a registration that lasts as long as its connection. Older directors grant a few seconds.
+/// The lease of a registration that lasts as long as its connection.
 const LASTING_LEASE: Duration = Duration::from_hours(24);
 
 /// The director's client for a connection that a worker has opened.

@@ -23,14 +23,10 @@ use rpcnet::{
     },
     CallError, Client, ClientConfig, ErrorKind, Metadata, RpcError, Server, ServerMonitor, Target,
 };
-use tokio::{
-    sync::Notify,
-    task::JoinSet,
-    time::{Instant, sleep},
-};
+use tokio::{sync::Notify, task::JoinSet, time::sleep};
 
 use super::{
-    DirectorClient, LASTING_LEASE,
+    DirectorClient,
     addresses::{Addresses, Tasks},
 };
 use crate::{
@@ -280,32 +276,26 @@ impl Worker {
         }
     }
 
-    /// Registers on the current connection, and renews the registration if the director needs that. Never returns.
+    /// Registers on the current connection, and again when the metadata changes. Never returns.
     async fn stay_registered(&self, target: &Target, client: &Client, backoff: &mut Backoff) {
         let number = self.status.connections.fetch_add(1, Ordering::Relaxed);
-        let mut lease = None::<Lease>;
+        let mut accepted = None;
         loop {
             let metadata = (self.metadata)();
             let director = DirectorClient::new(client.clone()).with_metadata(metadata.clone());
             match director.register(self.name.clone(), self.run, number, self.tags.clone()).await {
-                Ok(lease_ms) => {
-                    let duration = Some(Duration::from_millis(lease_ms)).filter(|lease| *lease < LASTING_LEASE);
-                    let ends_at = duration.map(|duration| Instant::now() + duration);
-                    if lease.replace(Lease { _accepted: Arc::clone(&self.status.accepted), ends_at }).is_none() {
+                Ok(_) => {
+                    if accepted.replace(Arc::clone(&self.status.accepted)).is_none() {
                         log_change!(INFO, "registered with a director", director = %target, worker = self.name);
                     }
                     backoff.reset();
-                    match duration {
-                        Some(duration) => sleep((duration / RENEWALS_PER_LEASE).max(RENEWAL_INTERVAL_MIN)).await,
-                        None => self.metadata_changed(&metadata).await,
-                    }
+                    self.metadata_changed(&metadata).await;
                 }
                 Err(error) => {
-                    let is_refused = matches!(error, CallError::Application(_));
-                    lease.take_if(|lease| is_refused || lease.ends_at.is_some_and(|end| Instant::now() >= end));
+                    accepted.take_if(|_| matches!(error, CallError::Application(_)));
                     self.on_failure(target, &error);
                     sleep(backoff.next(Duration::ZERO, unit()).idle).await;
-                    if lease.is_none() && error.rpc_error().is_some_and(is_refused_login) {
+                    if accepted.is_none() && error.rpc_error().is_some_and(is_refused_login) {
                         // The director decides once on the login of a connection. The caller reports a failure.
                         let _ = client.reconnect().await;
                     }
@@ -339,13 +329,6 @@ fn is_refused_login(error: &RpcError) -> bool {
     matches!(error.kind(), ErrorKind::Unauthenticated | ErrorKind::PermissionDenied)
 }
 
-/// A registration that a director has accepted.
-struct Lease {
-    _accepted: Arc<()>,
-    /// `None` if it lasts as long as the connection.
-    ends_at: Option<Instant>,
-}
-
 impl fmt::Debug for DialIn {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("DialIn").field("name", &self.name).field("directors", &self.directors).finish_non_exhaustive()
@@ -356,5 +339,3 @@ impl fmt::Debug for DialIn {
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(50);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
 const METADATA_CHECK_INTERVAL: Duration = Duration::from_secs(5);
-const RENEWALS_PER_LEASE: u32 = 3;
-const RENEWAL_INTERVAL_MIN: Duration = Duration::from_millis(100);

@@ -102,7 +102,7 @@ impl<C: Channel> Call<C> {
             Box::new(move |arguments, item| method.next_arguments(arguments, item))
         });
         let started = self.client().server_streaming(arguments, advance).await;
-        let started = self.batched(started);
+        let started = Self::batched(started);
         self.streamed_response(started)
     }
 
@@ -144,7 +144,7 @@ impl<C: Channel> Call<C> {
         let arguments = self.first_arguments(&mut messages, since).await?;
         let requests = self.requests(messages);
         let started = self.client().bidirectional(arguments, requests).await;
-        Ok(self.batched(started))
+        Ok(Self::batched(started))
     }
 
     fn client(&self) -> DynamicClient<'_, C> {
@@ -216,15 +216,8 @@ impl<C: Channel> Call<C> {
         Ok(Response { headers, ..Response::new(body(self.responses(items, trailers), exchange)) })
     }
 
-    fn batched(
-        &self,
-        started: Result<__internal::dynamic::EncodedStream, CallError<Infallible>>,
-    ) -> Result<Items, RpcError> {
-        let stream = started.map_err(|CallError::Rpc(error)| error)?;
-        Ok(match self.exchange.state.stalled.as_ref().filter(|stalled| stalled.limits(&stream)) {
-            Some(stalled) => items::evictable(batch::collect(stream), Arc::clone(stalled)),
-            None => batch::collect(stream),
-        })
+    fn batched(started: Result<__internal::dynamic::EncodedStream, CallError<Infallible>>) -> Result<Items, RpcError> {
+        started.map(batch::collect).map_err(|CallError::Rpc(error)| error)
     }
 
     fn response_fields(&self) -> ResponseFields {

@@ -46,16 +46,13 @@ async fn calls_and_streams_outlast_their_worker() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_unread_stream_from_a_remote_server_is_evicted() -> TestResult {
+async fn default_timeout_reaches_a_remote_server() -> TestResult {
     let server = Server::builder(ServerConfig::development().build()?).service(ShopServer::new(MyShop::default()));
     let server = server.reflection().start().await?;
     let channel = Client::connect(server.local_addr(), ClientConfig::development().build()?).await?;
-    let gateway = builder(channel).with_max_stalled_streams(0).with_default_timeout(Duration::from_secs(1200));
+    let gateway = builder(channel).with_default_timeout(Duration::from_secs(1200));
     let gateway = gateway.start(ANY_PORT).await?;
     let client = Http2::connect(gateway.local_addr()).await?;
     assert_eq!(client.call("Echo", "minutes").await?.text().await?, "20");
-    let mut flood = client.call("Flood", "").await?;
-    until(|| server.calls_in_flight() == 0).await?;
-    assert_eq!(flood.code().await?, Code::ResourceExhausted);
     Ok(())
 }

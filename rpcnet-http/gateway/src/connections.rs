@@ -6,6 +6,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
+    time::Duration,
 };
 
 use parking_lot::Mutex;
@@ -15,7 +16,7 @@ use tokio::{
     time::Instant,
 };
 
-use crate::{Account, Budget, Charge, UNREAD_MIN};
+use crate::{Account, Budget, Charge};
 
 /// The maximum number of connections, and what happens to a further one.
 #[derive(Clone, Copy, Debug)]
@@ -168,3 +169,7 @@ impl Drop for BusyGuard {
         self.0.0.is_calling.store(false, Ordering::Relaxed);
     }
 }
+
+/// If a client has read nothing of its response for this long, it can be evicted in favour of others. Clients that
+/// receive a large response usually pause for less time.
+const UNREAD_MIN: Duration = Duration::from_secs(1);

@@ -11,7 +11,6 @@ pub mod headers;
 mod listener;
 pub mod response_headers;
 mod security;
-mod stalled;
 
 pub use budget::{Account, Budget, Charge, Exhausted};
 pub use connections::{Busy, BusyGuard, ConnectionLimit};
@@ -20,4 +19,3 @@ pub use drain::{Drain, DrainPhase, InFlight, LAST_WRITES};
 pub use listener::{Accepted, IDLE_TIMEOUT, Listener, Protocol};
 pub use rpcnet::__internal::gateway::{BrowserPolicy, LocalServer};
 pub use security::{Encryption, Security};
-pub use stalled::{StalledStreams, UNREAD_MIN};

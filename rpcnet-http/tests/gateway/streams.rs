@@ -132,15 +132,3 @@ async fn calls_and_streams_succeed_while_a_hundred_readers_stall() -> TestResult
     healthy.read_exact(&mut vec![0; 8 << 20]).await?;
     Ok(())
 }
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_evicted_stream_is_cancelled_and_ends_with_an_error() -> TestResult {
-    let orders = MyOrders::default();
-    let ended = Arc::clone(&orders.ended);
-    let (_server, gateway) = start_with(orders, |gateway| gateway.with_max_stalled_streams(0)).await?;
-    let mut reader = begin(gateway.local_addr(), "flood").await?;
-    timeout(Duration::from_secs(20), ended.notified()).await?;
-    let text = read_until(&mut reader, "\r\n0\r\n\r\n").await?;
-    assert!(text.rsplit_once("event: error\n").is_some_and(|(_, error)| error.contains("OVERLOADED")));
-    Ok(())
-}

@@ -340,7 +340,6 @@ async fn no_setter_panics_with_zero_or_its_maximum() {
             with_max_connections: usize,
             with_max_event_streams: usize,
             with_max_request_size: usize,
-            with_max_stalled_streams: usize,
             with_stall_timeout: Duration,
         }
         grpc {
@@ -351,7 +350,6 @@ async fn no_setter_panics_with_zero_or_its_maximum() {
             with_max_depth: u16,
             with_max_memory_for_messages: usize,
             with_max_request_size: usize,
-            with_max_stalled_streams: usize,
             with_stall_timeout: Duration,
         }
     };

@@ -1,4 +1,4 @@
-//! Attacks of clients that announce credit.
+//! Attacks with the frames and fields of credit.
 
 use std::{future::pending, time::Duration};
 
@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::future::try_join_all;
 use tokio::time::sleep;
 
-use super::{frames::flood, memory, swarm};
+use super::{frames::flood, swarm};
 use crate::hostile::{
     CALL, Hostile, Peer, Request, STREAMING, Windows, arguments, binary, field, frame, kind, number, read_frame,
 };
@@ -71,10 +71,6 @@ pub(super) async fn unused_frames(hostile: Hostile) {
         flood(&mut peer.control.0, &hostile, &frames).await
     })
     .await;
-}
-
-pub(super) async fn ignored_credit(hostile: Hostile) {
-    memory::unread_uploads(hostile).await;
 }
 
 /// Claims to await large items, and grants no credit for them.

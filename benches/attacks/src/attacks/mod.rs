@@ -69,7 +69,6 @@ attacks! {
     "unread-uploads" Stop memory::unread_uploads, "9 or 12 connections with 32 uploads that the handler never reads";
     "unused-grants" Endure credit::unused_grants, "nine connections that announce 100 requests of 4 MB, and send none";
     "unused-small-grants" Endure credit::unused_small_grants, "30 connections that do so with requests of 120 KB";
-    "ignored-credit" Stop credit::ignored_credit, "`unread-uploads` from a client that promises to obey credit";
     "withheld-credit" Endure credit::withheld_credit, "nine connections that await 100 items of 4 MB, without credit";
     "deep-calls" Endure credit::deep_calls, "70 connections with a pending request of 3 MB at each of eight depths";
     "ungranted-responses" Endure credit::ungranted_responses, "nine connections that make 15 responses of 4 MB wait for credit";

@@ -3,7 +3,10 @@
 use std::net::SocketAddr;
 
 use rpcnet::{Executed, Identity, ServerConfig};
-use tokio::sync::{Barrier, mpsc};
+use tokio::{
+    sync::{Barrier, mpsc},
+    time::Instant,
+};
 
 use super::*;
 use crate::{ClusterChannel, ClusterClient, DialInWorkers};

@@ -73,11 +73,7 @@ impl Credit {
 
     /// Opens the window for the responses on a stream, and returns the field that announces it. If the peer is a
     /// client, the window counts towards its `share`.
-    pub(super) fn of_responses(
-        &self,
-        stream: u64,
-        share: Option<&Arc<dyn ClientMemory>>,
-    ) -> (Option<CreditReceiver>, Flow) {
+    pub(super) fn of_responses(&self, stream: u64, share: Option<&Arc<dyn ClientMemory>>) -> (CreditReceiver, Flow) {
         let memory = self.pool.window(share.map(|share| Arc::clone(share).reserve_window()));
         let mut receiver = CreditReceiver::new(&self.grants, (stream, 0), memory, self.windows, self.path.min_rtt());
         if self.pool.is_used_up() {
@@ -86,6 +82,6 @@ impl Credit {
             receiver.open();
         }
         let flow = Flow::Credit(u32::try_from(receiver.window()).unwrap_or(u32::MAX));
-        (Some(receiver), flow)
+        (receiver, flow)
     }
 }
