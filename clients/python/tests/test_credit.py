@@ -72,9 +72,8 @@ async def finish(server, stream, task):
     assert await task == "done"
 
 
-@pytest.mark.parametrize("features", [0, OBEYS])
-async def test_server_that_sets_no_limits_gets_no_sizes(tmp_path, features):
-    async with played(tmp_path, features) as (client, server):
+async def test_server_that_sets_no_limits_gets_no_sizes(tmp_path):
+    async with played(tmp_path, OBEYS) as (client, server):
         assert server.client_features & LIMITS == OBEYS
         uploading = upload(client, [bytes(50_000)])
         assert await fields_of(server, ONE) == {}
@@ -86,7 +85,7 @@ async def test_server_that_sets_no_limits_gets_no_sizes(tmp_path, features):
         assert await fields_of(server, TWO) == {}
         server.write(TWO, response(Status.OVERLOADED, BUDGET_FULL))
         await failure_of(calling, ErrorKind.OVERLOADED, Executed.NO)
-        assert (CONTROL in server.ended) == (not features)
+        assert CONTROL not in server.ended
 
 
 async def test_requests_stop_at_their_limit_and_large_ones_follow_their_size(tmp_path):
@@ -229,7 +228,7 @@ async def check_overload_is_not_repeated(tmp_path, description):
 
 
 async def test_other_overload_is_not_repeated(tmp_path):
-    await check_overload_is_not_repeated(tmp_path, b"increase `with_max_memory_for_messages`")
+    await check_overload_is_not_repeated(tmp_path, b"too many calls")
 
 
 async def test_streaming_calls_at_their_limit_leave_streams_for_unary_calls(tmp_path):
@@ -280,19 +279,19 @@ async def test_large_callback_of_a_streaming_handler_does_not_wait_for_memory(tm
         assert BUDGET_FULL in await server.read(FIRST_SERVER_STREAM, wire.MESSAGE)
 
 
-@pytest.mark.parametrize(("features", "has_field"), [(OBEYS, True), (OBEYS, False), (0, True)])
-async def test_responses_stop_at_their_limit_if_the_caller_sets_one(tmp_path, features, has_field):
+@pytest.mark.parametrize("has_field", [True, False])
+async def test_responses_stop_at_their_limit_if_the_caller_sets_one(tmp_path, has_field):
     async def items():
         for _ in range(10):
             yield bytes(10_000)
 
     stream = FIRST_SERVER_STREAM
     fields = struct.pack("<BHBHI", 1, 7, CREDIT_FIELD, 4, 1000) if has_field else wire.NO_FIELDS
-    async with played(tmp_path, features, [(ITEMS, items)]) as (_, server):
-        assert server.worker_features & LIMITS == features
+    async with played(tmp_path, OBEYS, [(ITEMS, items)]) as (_, server):
+        assert server.worker_features & LIMITS == OBEYS
         server.write(stream, streaming(ITEMS, fields) + frame(wire.END))
         await server.read(stream, wire.STARTED)
-        if features and has_field:
+        if has_field:
             assert await server.offsets(stream) == [1000]
             server.write(SERVER_CONTROL, grant(stream, 50_000) + grant(stream, 2000))
             assert await server.offsets(stream) == [50_000]
@@ -300,8 +299,7 @@ async def test_responses_stop_at_their_limit_if_the_caller_sets_one(tmp_path, fe
         await server.changed.until(lambda: stream in server.ended)
 
 
-@pytest.mark.parametrize("features", [0, OBEYS])
-async def test_worker_reports_while_a_handler_takes_requests(tmp_path, monkeypatch, features):
+async def test_worker_reports_while_a_handler_takes_requests(tmp_path, monkeypatch):
     monkeypatch.setattr("rpcnet._progress.REPORT_INTERVAL", 0)
     turns = asyncio.Semaphore(0)
 
@@ -311,17 +309,13 @@ async def test_worker_reports_while_a_handler_takes_requests(tmp_path, monkeypat
             await turns.acquire()
 
     stream = FIRST_SERVER_STREAM
-    async with played(tmp_path, features, [(UPLOAD, read)]) as (_, server):
+    async with played(tmp_path, OBEYS, [(UPLOAD, read)]) as (_, server):
         server.write(stream, streaming(UPLOAD) + frame(wire.MESSAGE, b"\x01") * 3 + frame(wire.END))
         for _ in range(3):
             await server.settle()
             assert not server.has_unread(SERVER_CONTROL)
             turns.release()
-            if features:
-                assert await server.read(SERVER_CONTROL, CREDIT) == GRANT.pack(stream, 0, 0)
-            else:
-                # The report of a faulty worker needs a timer.
-                await asyncio.sleep(0.01)
+            assert await server.read(SERVER_CONTROL, CREDIT) == GRANT.pack(stream, 0, 0)
 
 
 async def test_handler_that_computes_between_requests_lets_other_calls_run(tmp_path):

@@ -162,7 +162,9 @@ def parameters(*entries):
 
 
 OTHER_VERSION = frame(wire.HELLO, b"rpcn\x02\x00\x03\x00" + bytes(16))
+WITHOUT_CREDIT = frame(wire.HELLO, b"rpcn\x01\x00\x01\x00" + bytes(16))
 BAD_STARTS = {
+    "no credit": (parameters(varints(0x1234, 0)), data(CONTROL, WITHOUT_CREDIT), varints(0x1D, 0x02, 0)),
     "wrong first frame": (record(varints(qmux.PING, 0)), b"", varints(0x1C, 0x0A, 0, 0)),
     "prohibited parameter": (parameters(varints(0x0C, 0)), b"", varints(0x1C, 0x08, 0, 0)),
     "parameter with further bytes": (parameters(varints(1, 2, 0, 0)), b"", varints(0x1C, 0x08, 0, 0)),

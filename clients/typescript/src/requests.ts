@@ -45,7 +45,7 @@ export class Requests {
         this.hasStarted = true;
         const message = encode(this.#codec, value, "no");
         if (message.length > caller.peer.maxMessageSize) throw tooLarge(caller.peer.maxMessageSize, "no");
-        caller.credits?.announce(stream, message.length);
+        caller.credits.announce(stream, message.length);
         const flushing = writer.put(message);
         if (flushing) await flushing;
       }

@@ -37,8 +37,7 @@ export interface ResponseStream<T> extends AsyncIterableIterator<T> {
 type Reply = { response: Response } | { exchange: Exchange; fields: Fields };
 
 const DONE = { done: true, value: undefined } as const;
-const ITEM_OR_END = [FrameKind.fragment, FrameKind.message, FrameKind.response];
-const ITEM_OR_PROBE = [...ITEM_OR_END, FrameKind.probe];
+const ITEM_OR_PROBE = [FrameKind.fragment, FrameKind.message, FrameKind.response, FrameKind.probe];
 const RETURNED = cancelled();
 const MOVED = new RpcError("draining", "no", "the stream moves to a new connection");
 
@@ -130,14 +129,14 @@ export class StreamingCall<T> implements ResponseStream<T> {
 
   /** Sends the rest of the caller's direction. The client's timeout counts from the last progress. */
   async #upload(call: Call, exchange: Exchange): Promise<void> {
-    const { stream, caller } = exchange;
+    const { stream } = exchange;
     if (!call.method.definition.streamsResponses) call.unlimitWait();
     await this.#requests?.send(call, exchange);
     putFrame(stream, FrameKind.end, 0);
     while (!stream.isClosed && this.#exchange !== exchange) {
       call.limitWait();
-      // With credit, the server reports that the handler still reads the requests that have arrived.
-      if (stream.unsent === 0 && !(caller.credits && this.#requests)) return;
+      // The server reports that the handler still reads the requests that have arrived.
+      if (stream.unsent === 0 && !this.#requests) return;
       await stream.changed();
     }
   }
@@ -186,9 +185,9 @@ export class StreamingCall<T> implements ResponseStream<T> {
   async #read(exchange: Exchange): Promise<IteratorResult<T>> {
     const { stream, caller } = exchange;
     const { response, resume } = this.#call.method.definition;
-    let frame = await nextFrame(stream, ...(caller.credits ? ITEM_OR_PROBE : ITEM_OR_END));
+    let frame = await nextFrame(stream, ...ITEM_OR_PROBE);
     while (frame.type === FrameKind.probe) {
-      caller.credits?.report(stream, Report.awaited);
+      caller.credits.report(stream, Report.awaited);
       frame = await nextFrame(stream, ...ITEM_OR_PROBE);
     }
     if (frame.type === FrameKind.response) {

@@ -73,16 +73,14 @@ export async function large_messages_follow_their_size() {
 }
 
 export async function servers_that_set_no_limit_get_plain_requests() {
-  for (const features of [0, Feature.credit, Feature.limitedRequests]) {
-    const peer = await MemoryPeer.start(features);
-    const [upload] = await startUpload(peer, [sized(60_000)]);
-    for (const type of [Frame.request, Frame.message, Frame.message, Frame.end]) await upload.read(type);
-    const large = peer.client.call(UNARY, sized(65_538));
-    const stream = await peer.accept(Kind.call);
-    equal(fieldsOf(await stream.read(Frame.request)), [0]);
-    stream.respond(Status.overloaded, BUDGET_FULL);
-    await fails(large, "overloaded", "no");
-  }
+  const peer = await MemoryPeer.start(Feature.credit);
+  const [upload] = await startUpload(peer, [sized(60_000)]);
+  for (const type of [Frame.request, Frame.message, Frame.message, Frame.end]) await upload.read(type);
+  const large = peer.client.call(UNARY, sized(65_538));
+  const stream = await peer.accept(Kind.call);
+  equal(fieldsOf(await stream.read(Frame.request)), [0]);
+  stream.respond(Status.overloaded, BUDGET_FULL);
+  await fails(large, "overloaded", "no");
 }
 
 export async function one_stream_at_a_time_uses_the_allowance() {
@@ -240,23 +238,21 @@ export async function a_callback_of_a_streaming_handler_does_not_wait_for_memory
   await failure;
 }
 
-export async function responses_stop_at_the_limit_if_the_caller_announces_credit() {
+export async function responses_stop_at_the_limit_that_the_caller_sets() {
   const services = [[route(DOWNLOAD, () => range(5).map(() => sized(1000)))]];
-  for (const credit of [Feature.credit, 0]) {
-    const peer = await MemoryPeer.start(Feature.duplex, { services });
-    const [control, features] = await peer.greet(Feature.duplex | credit);
-    equal(features, Feature.duplex | credit);
-    const limited = callClient(peer, Kind.streaming, DOWNLOAD, field(Tag.credit, 100));
-    const free = callClient(peer, Kind.streaming, DOWNLOAD, [0]);
-    const [first, all] = await offsets(peer, limited, free);
-    equal([first, free.stream.hasEnded], [credit ? 100 : all, true]);
-    // The handler has ended, and the rest of its responses still needs credit.
-    for (const limit of [all - 1, all]) {
-      control.grant(limited, limit);
-      equal(await offsets(peer, limited), [credit ? limit : all]);
-    }
-    ensure(limited.stream.hasEnded, "the stream has not ended");
+  const peer = await MemoryPeer.start(Feature.duplex, { services });
+  const [control, features] = await peer.greet(Feature.duplex | Feature.credit);
+  equal(features, Feature.duplex | Feature.credit);
+  const limited = callClient(peer, Kind.streaming, DOWNLOAD, field(Tag.credit, 100));
+  const free = callClient(peer, Kind.streaming, DOWNLOAD, [0]);
+  const [first, all] = await offsets(peer, limited, free);
+  equal([first, free.stream.hasEnded], [100, true]);
+  // The handler has ended, and the rest of its responses still needs credit.
+  for (const limit of [all - 1, all]) {
+    control.grant(limited, limit);
+    equal(await offsets(peer, limited), [limit]);
   }
+  ensure(limited.stream.hasEnded, "the stream has not ended");
 }
 
 export async function a_handler_that_reads_slowly_reports_its_progress() {
@@ -266,16 +262,13 @@ export async function a_handler_that_reads_slowly_reports_its_progress() {
     for await (const request of requests) equal(request, 1);
     return null;
   }
-  const reportsTo = async (credit) => {
-    const peer = await MemoryPeer.start(Feature.duplex, { services: [[route(UPLOAD, readSlowly)]] });
-    const [control] = await peer.greet(Feature.duplex | credit);
-    const upload = callClient(peer, Kind.streaming, UPLOAD, [0]);
-    range(10).forEach(() => upload.write(Frame.message, [1]));
-    upload.write(Frame.end);
-    await upload.read(Frame.response);
-    await peer.settled();
-    if (credit) equal([...(await control.read(Frame.credit)).bytes], [...uint(upload.stream.id, 8), ...uint(0, 9)]);
-    ensure(!control.hasUnread, "the client has sent too many reports");
-  };
-  await Promise.all([Feature.credit, 0].map(reportsTo));
+  const peer = await MemoryPeer.start(Feature.duplex, { services: [[route(UPLOAD, readSlowly)]] });
+  const [control] = await peer.greet(Feature.duplex | Feature.credit);
+  const upload = callClient(peer, Kind.streaming, UPLOAD, [0]);
+  range(10).forEach(() => upload.write(Frame.message, [1]));
+  upload.write(Frame.end);
+  await upload.read(Frame.response);
+  await peer.settled();
+  equal([...(await control.read(Frame.credit)).bytes], [...uint(upload.stream.id, 8), ...uint(0, 9)]);
+  ensure(!control.hasUnread, "the client has sent too many reports");
 }

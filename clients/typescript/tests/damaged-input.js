@@ -69,7 +69,7 @@ export async function damaged_records_are_read_or_are_violations() {
 }
 
 export async function damaged_hellos_are_read_or_are_errors() {
-  const limits = [1, 0, 1, 0, ...uint(10, 4), ...uint(1 << 20, 8), ...uint(HAS_LOGIN, 4)];
+  const limits = [1, 0, 1, 0, ...uint(10, 4), ...uint(1 << 20, 8), ...uint(HAS_LOGIN | Feature.credit, 4)];
   const schemas = [...uint(7, 8), ...uint(1, 2), ...uint(2, 8), ...uint(3, 8)];
   const frames = [...frame(Frame.hello, [...utf8("rpcn"), ...limits, ...schemas]), ...frame(LOGIN_FRAME, [0, 1, 0, 97])];
   function read(copy) {

@@ -36,7 +36,7 @@ const hello = (features) => [
   ...[1, 0, 1, 0],
   ...uint(CALLS_MAX, 4),
   ...uint(MESSAGE_BYTES_MAX, 8),
-  ...uint(features, 4),
+  ...uint(features | Feature.credit, 4),
 ];
 
 /** The peer's end of a stream. */

@@ -14,7 +14,7 @@ export const PARAMETERS = [
   ...[4, 5, 6, 7, 8, 9].flatMap((id) => [id, 4, ...varint(1 << 20)]),
 ];
 export const hello = (version, features = 0) =>
-  frame(0x81, [...hex("7270636e"), version, 0, version, 0, ...hex("01000000 0000400000000000"), features, 0, 0, 0]);
+  frame(0x81, [...hex("7270636e"), version, 0, version, 0, ...hex("01000000 0000400000000000"), features, 2, 0, 0]);
 export const response = (status, message = [], id = 0) => frame(0x91, [id, 0, 0, 0, status, 0, ...message]);
 const forwarded = (status, flags) => frame(0x91, [0, 0, 0, 0, status, 1, 4, 0, 0x0a, 1, 0, flags]);
 const ECHO = response(0, hex("c4 01 07"));

@@ -196,9 +196,8 @@ class StreamAttempt(Attempt):
     def _start_streaming(self) -> None:
         call = self.call
         stream = self._reader.stream
-        if credits := self.connection.credits:
-            first_limit = FIRST_LIMIT if self.connection.limits_requests else None
-            self._cleanup.enter_context(credits.obeyed_by(stream, first_limit, self._on_grant))
+        first_limit = FIRST_LIMIT if self.connection.limits_requests else None
+        self._cleanup.enter_context(self.connection.credits.obeyed_by(stream, first_limit, self._on_grant))
         stream.write(wire.STREAMING + wire.frame(wire.REQUEST, call.head(0, call.deadline)))
         self._write_message(call.message)
 
@@ -209,7 +208,7 @@ class StreamAttempt(Attempt):
         if len(message) > UNANNOUNCED_BYTES_MAX and connection.limits_requests:
             stream.write(wire.frame(wire.SIZE, wire.U32.pack(len(message))))
         wire.write_message(stream, message)
-        if stream.sent + stream.unsent() > stream.granted and connection.credits:
+        if stream.sent + stream.unsent() > stream.granted:
             connection.credits.borrow_allowance(stream)
 
     def _on_grant(self) -> None:
@@ -265,13 +264,12 @@ class StreamAttempt(Attempt):
     async def read(self, expected: int) -> tuple[int, bytes]:
         """Returns the expected frame, or the message of a successful response."""
         reader = self._reader
-        credits = self.connection.credits
-        kinds = (expected, wire.RESPONSE, wire.PROBE) if credits else (expected, wire.RESPONSE)
+        kinds = (expected, wire.RESPONSE, wire.PROBE)
         try:
             kind, payload = await reader.read(*kinds)
             # Only the application makes this read, so it has taken all items before a probe.
-            while kind == wire.PROBE and credits:
-                credits.answer_probe(reader.stream)
+            while kind == wire.PROBE:
+                self.connection.credits.answer_probe(reader.stream)
                 kind, payload = await reader.read(*kinds)
             if kind == wire.STARTED:
                 fields, rest = wire.read_fields(payload, 0)

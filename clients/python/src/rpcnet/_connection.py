@@ -84,7 +84,7 @@ class Connection:
         self.unary_permits = Permits(1)
         self.stream_permits = Permits(1)  # For all calls with a stream of their own.
         self.streaming_permits = Permits(1)  # Fewer, so that streaming calls leave streams for unary ones.
-        self.credits: Credits | None = None  # Set if the server obeys credit.
+        self.credits: Credits  # Set with the hello.
         self.limits_requests = False  # Whether the server grants credit, and lets calls wait for memory.
         self.refusal: RpcError | None = None
         self.retired = asyncio.Event()
@@ -107,7 +107,7 @@ class Connection:
         bytes_max = self.config.max_message_size
         serves = bool(self.session.host.handlers)
         self._control = await self.mux.open()
-        self._control.write(wire.CONTROL + wire.hello(0, bytes_max, serves, wire.WANTS_SCHEMAS | wire.OBEYS_CREDIT))
+        self._control.write(wire.CONTROL + wire.hello(0, bytes_max, serves, wire.WANTS_SCHEMAS))
         await self._control.drain(0)  # TLS may not be ready yet.
         sent_at = monotonic()
         await self.mux.answered()
@@ -121,10 +121,8 @@ class Connection:
         is_duplex = bool(features & wire.DUPLEX)
         self.fingerprints = wire.read_fingerprints(hello)
         self._request_bytes_max = min(peer_bytes_max, bytes_max)
-        if features & wire.OBEYS_CREDIT:
-            self.credits = Credits(self._control)
-            self.limits_requests = bool(features & wire.LIMITS_REQUESTS)
-        self._control.write(b"", is_last=not (self.credits or (serves and is_duplex)))
+        self.credits = Credits(self._control)
+        self.limits_requests = bool(features & wire.LIMITS_REQUESTS)
 
         stream = await self.mux.open()
         stream.on_end = lambda: self.retire(lost("the server has ended the lane"))
@@ -300,9 +298,9 @@ class Connection:
             elif kind == wire.LEAVE:
                 for attempt in list(self.attempts):
                     attempt.leave()
-            elif self.credits and kind == wire.CREDIT:
+            elif kind == wire.CREDIT:
                 self.credits.on_grant(payload)
-            elif self.credits:
+            else:
                 self.credits.on_allowance(payload)
 
     def _accept(self, stream: Stream) -> None:

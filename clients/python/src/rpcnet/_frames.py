@@ -134,7 +134,7 @@ def unpack(layout: Struct, payload: bytes, at: int = 0) -> tuple[Any, ...]:
 
 
 def hello(calls_max: int, message_bytes_max: int, is_duplex: bool, features: int = 0) -> bytes:
-    features |= DUPLEX * is_duplex
+    features |= OBEYS_CREDIT | DUPLEX * is_duplex
     return frame(HELLO, _HELLO.pack(b"rpcn", 1, 1, calls_max, message_bytes_max, features))
 
 
@@ -146,6 +146,8 @@ def read_hello(payload: bytes) -> tuple[int, int, int]:
     if not lowest <= 1 <= highest:
         what = f"its hello is not for rpcnet/1, but for the versions {lowest} to {highest}"
         raise Violation(what, CloseCode.NO_COMMON_VERSION)
+    if not features & OBEYS_CREDIT:
+        raise Violation("it does not obey credit: update its rpcnet", CloseCode.NO_COMMON_VERSION)
     return calls_max, message_bytes_max, features
 
 

@@ -82,7 +82,7 @@ class Incoming:
         self._is_streaming = is_streaming
         # The first limit of the responses, if they need credit.
         self.first_limit: int | None = None
-        if is_streaming and session.credits and wire.CREDIT_FIELD in fields:
+        if is_streaming and wire.CREDIT_FIELD in fields:
             self.first_limit = wire.unpack(wire.U32, fields[wire.CREDIT_FIELD])[0]
         self._progress: Progress | None = None
         self._claimed_user = fields.get(wire.USER_FIELD)
@@ -427,8 +427,8 @@ class Incoming:
         if method.requests:
             # The caller may send its first request only after the start.
             on_blocking_read = self._start if method.streams_responses else lambda: None
-            if (credits := self._session.credits) and not method.streams_responses:
-                self._progress = Progress(partial(credits.report_progress, intake.stream))
+            if not method.streams_responses:
+                self._progress = Progress(partial(self._session.credits.report_progress, intake.stream))
             arguments.append(RequestStream(method, intake, on_blocking_read, self._progress))
         return arguments
 

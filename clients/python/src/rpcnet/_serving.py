@@ -3,7 +3,6 @@
 import asyncio
 import logging
 from collections.abc import Callable, Coroutine
-from contextlib import nullcontext
 from functools import partial
 from math import inf
 from time import monotonic
@@ -42,7 +41,7 @@ class Session:
         self.calls_max = config.max_calls
         self.unanswered = 0
         self.identity = Origin()
-        self.credits: Credits | None = None  # Set if the server obeys credit.
+        self.credits: Credits  # Set with the hello.
         self.response_bytes_max = 0
         self.is_refusing = False
         self.is_peer_done = False
@@ -123,7 +122,7 @@ class Session:
         _, request = await reader.read(wire.REQUEST)
         call = Incoming(self, request, reader, is_streaming)
         self._add(call)
-        with self.credits.obeyed_by(reader.stream, call.first_limit) if self.credits else nullcontext():
+        with self.credits.obeyed_by(reader.stream, call.first_limit):
             await self._spawn(call, call.serve_stream(reader.stream))
 
     async def _serve_control(self, reader: Reader) -> None:
@@ -137,8 +136,7 @@ class Session:
                 if kind == wire.PING:
                     reader.stream.write(frame(wire.PONG, payload))
                 elif kind == wire.CREDIT:
-                    if self.credits:
-                        self.credits.on_grant(payload)
+                    self.credits.on_grant(payload)
                 elif lending and kind == wire.LOOKUP:
                     lending.on_lookup(payload)
                 elif lending:
@@ -163,10 +161,8 @@ class Session:
         accepted = wire.SLOTS | wire.LOOKUPS if slots and features & wire.SLOTS else 0
         if accepted:
             self.calls_max = max(self.calls_max, DEFAULT_MAX_CALLS, _CALLS_PER_SLOT * slots)
-        if features & wire.OBEYS_CREDIT:
-            self.credits = Credits(control)
-        announced = accepted | (features & wire.OBEYS_CREDIT)
-        control.write(wire.hello(self.calls_max, self.config.max_message_size, is_duplex=True, features=announced))
+        self.credits = Credits(control)
+        control.write(wire.hello(self.calls_max, self.config.max_message_size, is_duplex=True, features=accepted))
         return Lending(self.host.pools, self, control) if accepted else None
 
     async def _serve_lane(self, reader: Reader) -> None:

@@ -39,22 +39,17 @@ _FIELDS = Fields(*(Field(name, name, codec) for name, codec in _ARGUMENTS.items(
 _REGISTER = Method[int]("rpcnet.cluster.Director.register", 0x8C593C31B41D27A2, _FIELDS, U64, STR, timeout=5)
 _LOOKUP_INTERVAL = 5.0
 _LOOKUP_INTERVAL_MIN = 0.5
-_RENEWALS_PER_LEASE = 3
-_RENEWAL_INTERVAL_MIN = 0.1
-# A lease of at least this duration lasts as long as its connection.
-_LEASE_UNLIMITED = 24 * 60 * 60
 _REFUSED_LOGINS = (ErrorKind.UNAUTHENTICATED, ErrorKind.PERMISSION_DENIED)
-# These errors end a registration. After others, it lasts until the end of its lease.
+# These errors end a registration. After others, it lasts as long as its connection.
 _REFUSALS = (ErrorKind.APPLICATION, *_REFUSED_LOGINS)
 
 
 @dataclass(frozen=True)
 class _Lease:
     connection: Connection
-    ends_at: float
 
     def is_valid(self) -> bool:
-        return not self.connection.refusal and monotonic() < self.ends_at
+        return not self.connection.refusal
 
 
 class _Name:
@@ -332,7 +327,7 @@ class Worker:
         number = next(self._connection_numbers)
         while not connection.refusal:
             try:
-                lease = await self._register(connection, number)
+                await self._register(connection, number)
             except Exception as error:  # noqa: BLE001 - the function for the metadata can raise anything.
                 pause = self._on_failure(director, error)
                 if isinstance(error, RpcError) and error.kind in _REFUSED_LOGINS and connection.login.is_required:
@@ -341,23 +336,18 @@ class Worker:
                     connection.renew()
                     return
             else:
-                is_unlimited = lease >= _LEASE_UNLIMITED
-                director.lease = _Lease(connection, inf if is_unlimited else monotonic() + lease)
+                director.lease = _Lease(connection)
                 director.backoff.reset()
                 director.reported = ""
                 self._changed.set()
                 director.log.registered()
-                if is_unlimited:
-                    await connection.retired.wait()
-                    return
-                pause = max(lease / _RENEWALS_PER_LEASE, _RENEWAL_INTERVAL_MIN)
+                await connection.retired.wait()
+                return
             await wait(connection.retired.wait(), pause)
 
-    async def _register(self, connection: Connection, number: int) -> float:
-        """Returns the duration of the lease."""
+    async def _register(self, connection: Connection, number: int) -> None:
         arguments = (self._name, self._run, number, self._tags)
-        lease_ms: int = await call_once(connection, _REGISTER, arguments, self._options)
-        return lease_ms / 1000
+        await call_once(connection, _REGISTER, arguments, self._options)
 
     def _on_failure(self, director: _Director, error: Exception) -> float:
         """Reports a failure. Returns the pause before the next attempt."""

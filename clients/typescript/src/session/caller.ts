@@ -59,9 +59,9 @@ export class Caller {
     readonly connection: Connection,
     readonly peer: PeerHello,
     streamsMax: number,
-    readonly credits?: Credits,
+    readonly credits: Credits,
   ) {
-    this.limitsRequests = Boolean(credits && peer.features & Feature.limitedRequests);
+    this.limitsRequests = Boolean(peer.features & Feature.limitedRequests);
     // Streaming calls may last forever, so they leave streams for large calls, and those that the peer withholds.
     const reserved = ReservedStreams.controlAndLanes + Math.max(ReservedStreams.calls, Math.floor(streamsMax / 10));
     this.#streamPermits = new Permits(Math.max(1, streamsMax - reserved));
@@ -140,7 +140,7 @@ export class Caller {
     if (loading) await loading;
     const head = this.#admit(attempt, message, permits, this.limitsRequests ? size : undefined);
     const stream = this.connection.mux.open(StreamType.bidirectional);
-    if (!size && this.limitsRequests) this.credits?.limit(stream);
+    if (!size && this.limitsRequests) this.credits.limit(stream);
     stream.write().uint(size ? StreamKind.call : StreamKind.streaming, 1);
     putRequest(stream, attempt, 0, head, EMPTY);
     const close = (error?: RpcError) => {
@@ -157,7 +157,7 @@ export class Caller {
   #putArguments(exchange: Exchange, message: Message): void {
     const { stream } = exchange;
     if (stream.end) return;
-    this.credits?.announce(stream, message.length);
+    this.credits.announce(stream, message.length);
     putMessage(stream, message);
     exchange.end = stream.written;
   }

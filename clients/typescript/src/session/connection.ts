@@ -152,11 +152,11 @@ export class Connection implements MuxEvents, SocketEvents {
     this.#liveness = new Liveness(livenessSettings(this.settings, peer[Parameter.idleTimeout]), performance.now());
     if (this.#firstRoundTrip !== undefined) this.#liveness.measured(this.#firstRoundTrip);
     if (routes && hello.features & Feature.duplex) this.#server = new Server(this);
-    const credits = hello.features & Feature.credit ? new Credits(this.mux, this.#control) : undefined;
+    const credits = new Credits(this.mux, this.#control);
     this.caller = new Caller(this, hello, peer[Parameter.bidirectionalStreams], credits);
     const { drain } = this.caller;
     const reading = eachFrame(this.#control, {
-      ...credits?.handlers,
+      ...credits.handlers,
       [FrameKind.goAway]: drain,
       [FrameKind.leave]: () => {
         for (const stream of this.mux.streams) stream.onAlternative?.();

@@ -209,7 +209,7 @@ export function putHello(stream: Stream, callsMax: number, maxMessageSize: numbe
     .uint(features, 4);
 }
 
-/** Reads the peer's hello, and the login that it announces. Returns `undefined` if there is no common version. */
+/** Reads the peer's hello, and the login that it announces. Returns `undefined` without a common version or credit. */
 export async function readHello(stream: Stream): Promise<PeerHello | undefined> {
   const { payload } = await nextFrame(stream, FrameKind.hello);
   if (!payload.skip(MAGIC)) throw new Violation("its hello is not rpcnet's");
@@ -217,6 +217,7 @@ export async function readHello(stream: Stream): Promise<PeerHello | undefined> 
   const callsMax = payload.uint(4);
   const maxMessageSize = payload.uint(8);
   const features = payload.left >= 4 ? payload.uint(4) : 0;
+  if (!(features & Feature.credit)) return undefined;
   const login = features & Feature.login ? readLogin((await nextFrame(stream, FrameKind.login)).payload) : undefined;
   return { callsMax, maxMessageSize, features, login, schemas: readFingerprints(payload) };
 }

@@ -46,7 +46,7 @@ export type ServedConnection = Pick<Connection, "mux" | "settings" | "check" | "
 export class Server {
   isDone = false; // Whether the peer makes no more calls, and has all responses.
   #control?: Stream;
-  #credits?: Credits; // Set if the peer's hello announces credit.
+  #credits?: Credits; // Set with the peer's hello.
   #responseBytesMax?: number; // Set by the peer's hello.
   #goAway?: number; // The milliseconds that the go-away frame announces, once it is due.
   #isRefusing = false;
@@ -107,14 +107,13 @@ export class Server {
     this.#control = control;
     const hello = await readHello(control);
     const { maxMessageSize } = this.#connection.settings;
-    if (!hello) throw new Violation("its second hello has another version");
+    if (!hello) throw new Violation("its second hello has another version, or no credit");
     this.#responseBytesMax = hello.maxMessageSize;
-    const credit = hello.features & Feature.credit;
-    if (credit) this.#credits = new Credits(this.#connection.mux, control);
-    putHello(control, Max.calls, maxMessageSize, Feature.duplex | credit);
+    this.#credits = new Credits(this.#connection.mux, control);
+    putHello(control, Max.calls, maxMessageSize, Feature.duplex | Feature.credit);
     if (this.#goAway !== undefined) putGoAway(control, this.#goAway);
     const onPing = ({ bytes }: Reader) => putFrame(control, FrameKind.pong, bytes.length).push(bytes);
-    await eachFrame(control, { ...this.#credits?.handlers, [FrameKind.ping]: onPing }, { replies: true });
+    await eachFrame(control, { ...this.#credits.handlers, [FrameKind.ping]: onPing }, { replies: true });
     this.isDone = true;
     this.#connection.update();
     await closed(control);
