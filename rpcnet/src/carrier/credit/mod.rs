@@ -48,7 +48,7 @@ struct State {
     /// The reviews that follow the peer's last request for one.
     reviews_left: u32,
     /// The streams that this half receives, keyed by id.
-    receivers: BTreeMap<u64, Weak<Mutex<receiver::Window>>>,
+    receivers: BTreeMap<u64, Weak<Mutex<receiver::CreditWindow>>>,
     /// The latest unsent grant of each stream that this half receives.
     due: BTreeMap<u64, Grant>,
     /// The offset up to which one stream at a time may be sent without credit, and that stream.

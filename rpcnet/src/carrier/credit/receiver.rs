@@ -12,13 +12,13 @@ use crate::{
     wire::{FIRST_CREDIT_BYTES, Grant},
 };
 
-/// The handle with which a stream's reader moves its [`Window`].
+/// The handle with which a stream's reader moves its [`CreditWindow`].
 #[derive(Debug)]
-pub(crate) struct Receiver(Arc<Mutex<Window>>);
+pub(crate) struct Receiver(Arc<Mutex<CreditWindow>>);
 
 /// The window of a stream that this end receives. Its first [`FIRST_CREDIT_BYTES`] need no memory.
 #[derive(Debug)]
-pub(super) struct Window {
+pub(super) struct CreditWindow {
     credits: Arc<Credits>,
     stream: u64,
     memory: Box<dyn WindowMemory>,
@@ -57,7 +57,7 @@ impl Receiver {
         windows: Windows,
         round_trip: Duration,
     ) -> Self {
-        let window = Arc::new(Mutex::new(Window {
+        let window = Arc::new(Mutex::new(CreditWindow {
             credits: Arc::clone(credits),
             stream,
             memory,
@@ -132,7 +132,7 @@ impl Receiver {
     }
 }
 
-impl Window {
+impl CreditWindow {
     /// Takes back `bytes` that the peer will not send.
     pub(super) fn on_unused(&mut self, bytes: u64) {
         // The limit can fall below the data that was read, because that may have used an allowance.
@@ -202,7 +202,7 @@ impl Window {
     }
 }
 
-impl Drop for Window {
+impl Drop for CreditWindow {
     fn drop(&mut self) {
         self.credits.state.lock().receivers.remove(&self.stream);
     }

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use super::{
     frame::{BIDIRECTIONAL, Close, Parameters, UNIDIRECTIONAL},
     record::Splitter,
-    stream::{End, FlowCredit, Receiving, Sending, Stream, Window},
+    stream::{End, FlowCredit, ReceiveWindow, Receiving, Sending, Stream},
 };
 use crate::{RpcError, carrier::errors::stream_reset};
 
@@ -37,10 +37,10 @@ pub(super) struct Mux {
     in_batch: Vec<u64>,
     /// For each kind: this end's streams, the peer's streams, and the number of accepted streams.
     opened: [FlowCredit; 2],
-    incoming: [Window; 2],
+    incoming: [ReceiveWindow; 2],
     accepted: [u64; 2],
     sent: FlowCredit,
-    received: Window,
+    received: ReceiveWindow,
     unread: usize,
     /// The size to which the window of a stream grows when it first moves, or 0.
     grown_window: u64,
@@ -69,8 +69,8 @@ pub(super) struct Mux {
 impl Mux {
     pub(super) fn new(is_server: bool, own: Parameters) -> Self {
         // A session expects up to a tenth of these limits to be withheld, as by QUIC.
-        let received = Window::new(own.connection_window, 10);
-        let incoming = own.streams_max.map(|max| Window::new(max, 10));
+        let received = ReceiveWindow::new(own.connection_window, 10);
+        let incoming = own.streams_max.map(|max| ReceiveWindow::new(max, 10));
         let mut mux = Self { is_server, own, received, incoming, has_work: true, ..Self::default() };
         if !is_server {
             mux.opened[BIDIRECTIONAL].raise(1);

@@ -33,7 +33,7 @@ impl FlowCredit {
 
 /// A limit that this end grants, of bytes or of streams.
 #[derive(Debug, Default)]
-pub(super) struct Window {
+pub(super) struct ReceiveWindow {
     pub(super) used: u64,
     /// The limit that the peer knows.
     limit: u64,
@@ -43,7 +43,7 @@ pub(super) struct Window {
     size: u64,
 }
 
-impl Window {
+impl ReceiveWindow {
     /// Creates a window that is moved in up to `steps` steps.
     pub(super) fn new(size: u64, steps: u64) -> Self {
         Self { used: 0, limit: size, released: 0, step: (size / steps).max(1), size }
@@ -113,7 +113,7 @@ pub(super) struct Sending {
 pub(super) struct Receiving {
     /// Copies of the data, so that a few unread bytes cannot keep a whole receive buffer allocated.
     chunks: VecDeque<Vec<u8>>,
-    pub(super) window: Window,
+    pub(super) window: ReceiveWindow,
     /// The offset by which the peer has probably sent everything.
     pub(super) expected_end: Option<u64>,
     pub(super) end: Option<End>,
@@ -187,7 +187,7 @@ impl Sending {
 
 impl Receiving {
     pub(super) fn new(window: u64) -> Self {
-        Self { window: Window::new(window, 4), ..Self::default() }
+        Self { window: ReceiveWindow::new(window, 4), ..Self::default() }
     }
 
     /// Records that the peer has sent everything up to `offset`, and perhaps the end.
@@ -195,7 +195,7 @@ impl Receiving {
         &mut self,
         offset: u64,
         end: Option<End>,
-        connection: &mut Window,
+        connection: &mut ReceiveWindow,
     ) -> Result<(), Violation> {
         let more = offset.checked_sub(self.window.used).filter(|more| *more == 0 || self.end.is_none());
         let more = more.ok_or(Violation::FINAL_SIZE)?;
@@ -205,7 +205,7 @@ impl Receiving {
 
     /// Returns `false` while the window covers the expected data. Each move of it costs both ends a system call.
     pub(super) fn may_need_window(&self) -> bool {
-        let Window { used, limit, .. } = self.window;
+        let ReceiveWindow { used, limit, .. } = self.window;
         used == limit || self.expected_end.is_none_or(|end| !(used..=limit).contains(&end))
     }
 

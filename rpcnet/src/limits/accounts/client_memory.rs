@@ -25,7 +25,7 @@ impl ClientMemory for Share {
     fn reserve_window(self: Arc<Self>) -> Box<dyn WindowMemory> {
         Box::new(ResponseWindow {
             exemption: Exemption::new(&self, Cover::Unread, 0),
-            window: Window::new(&self, Claimant::default()),
+            window: ReservedWindow::new(&self, Claimant::default()),
             counted: Charge::new(&self, Resource::ResponseWindows, 0),
         })
     }
@@ -77,15 +77,15 @@ impl ByteBudget for ArrivingResponse {
 
 /// Accounts for the credit of a stream.
 #[derive(Debug)]
-pub(super) struct Window(MemoryReservation);
+pub(super) struct ReservedWindow(MemoryReservation);
 
-impl Window {
+impl ReservedWindow {
     pub(super) fn new(share: &Arc<Share>, claimant: Claimant) -> Self {
         Self(MemoryReservation::of_call(share, Until::Processed, claimant))
     }
 }
 
-impl WindowMemory for Window {
+impl WindowMemory for ReservedWindow {
     fn resize(&mut self, promised: usize, wanted: usize, reader: Reader) -> usize {
         let (own, claimant) = (self.0.bytes(), self.0.claimant);
         let (mut window, mut is_borrowed) = (0, false);
@@ -111,7 +111,7 @@ impl WindowMemory for Window {
 #[derive(Debug)]
 struct ResponseWindow {
     exemption: Exemption,
-    window: Window,
+    window: ReservedWindow,
     counted: Charge,
 }
 

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use super::{
-    Claimant, Exemption, MemoryReservation, Precedence, SMALL_MESSAGE_BYTES, STREAM_BYTES, Share, Until, Use, Window,
-    memory::Cover,
+    Claimant, Exemption, MemoryReservation, Precedence, ReservedWindow, SMALL_MESSAGE_BYTES, STREAM_BYTES, Share,
+    Until, Use, memory::Cover,
 };
 use crate::{RpcError, call::WindowMemory};
 
@@ -142,7 +142,7 @@ impl<'a> ArrivingMessage<'a> {
 impl Share {
     /// Returns the memory for the window of a stream of requests.
     pub(crate) fn request_window(self: &Arc<Self>, claimant: Claimant) -> Box<dyn WindowMemory> {
-        Box::new(Window::new(self, claimant))
+        Box::new(ReservedWindow::new(self, claimant))
     }
 
     /// Returns whether a caller in this process may produce items that its handler has not asked for.

@@ -52,7 +52,7 @@ pub(crate) use account::{Accounts, CountedConnection, Resource, UnacceptedStream
 pub use activity::Wait;
 pub(crate) use activity::{Activity, CHECK_INTERVAL, CallState, WatchedCall};
 pub(crate) use call_charge::CallCharge;
-use client_memory::Window;
+use client_memory::ReservedWindow;
 pub(crate) use decoding::DECODING_PAUSE;
 pub(crate) use eviction::Client;
 pub(crate) use exemption::Exemption;

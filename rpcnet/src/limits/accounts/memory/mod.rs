@@ -2,6 +2,29 @@
 //!
 //! The [`Ledger`] knows who holds memory and who waits for it, and applies the [`rules`]. This file locks it, wakes its
 //! waiters, and checks it at intervals while memory is short.
+//!
+//! # An example
+//!
+//! The budget is 64 MiB. Its *reserve* is a sixteenth, 4 MiB, and the *shares* of the connections have the other 60 MiB.
+//! A connection's share has room while it holds less than the part of the budget that is still free.
+//!
+//! Client A sends 20 requests of 4 MiB to handlers that are slow. It announces the size of each one, and the ledger
+//! grants all of it or nothing:
+//!
+//! | request | A holds | free | answer |
+//! |---|---|---|---|
+//! | 1 to 8 | 0 to 28 MiB | 64 to 36 MiB | granted from its share |
+//! | 9 | 32 MiB | 32 MiB | its share is used up, and the reserve serves only light clients. It gets the *turn*, with which one message of its kind can always move |
+//! | 10 to 20 | 36 MiB | 28 MiB | they wait in their *line*, and their bytes stay at the client |
+//!
+//! Client B then does the same, from another address. Its share holds four requests: after them, it has 16 MiB, and only
+//! 12 MiB are free. Clients C and D get two requests and one, and so the shares are full.
+//!
+//! Client E now sends 100 KB. It holds nothing, and needs less than half of the free reserve, so it does not wait.
+//!
+//! When the handler of A's ninth request ends, its turn goes to the next connection in the line. If A had instead stopped
+//! in the middle of that request, it would have *stalled* after 30 s. The server would then cancel the call, but only
+//! because others wait.
 
 mod ledger;
 mod rules;

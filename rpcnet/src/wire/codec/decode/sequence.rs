@@ -25,12 +25,12 @@ struct Position<'de> {
     /// The unread bytes of the window. Empty if there is none.
     unread: &'de [u8],
     /// Exists if the last item was a float.
-    window: Option<Window>,
+    window: Option<FloatWindow>,
 }
 
 /// The state at the start of a window.
 #[derive(Clone, Copy)]
-struct Window {
+struct FloatWindow {
     bytes: u16,
     /// The size of a decoded float.
     float_bytes: u8,
@@ -128,7 +128,7 @@ impl<'de> Position<'de> {
         let bytes = buffered.len().min(WINDOW_BYTES_MAX.into());
         self.unread = &buffered[..bytes];
         self.window =
-            Some(Window { bytes: bytes as u16, float_bytes: size_of::<T>() as u8, items_left: self.items_left });
+            Some(FloatWindow { bytes: bytes as u16, float_bytes: size_of::<T>() as u8, items_left: self.items_left });
         Ok(item)
     }
 
@@ -141,7 +141,7 @@ impl<'de> Position<'de> {
     }
 }
 
-impl Window {
+impl FloatWindow {
     /// Moves the decoder to the unread bytes, and counts the memory of the floats before them.
     #[inline(never)]
     fn close(self, decoder: &mut Decoder<'_>, unread_bytes: usize, items_left: u32) -> Result<(), DecodeError> {
