@@ -167,7 +167,7 @@ impl ClientConfig {
 /// | WebSocket (`websocket`) | `with_websocket_header`, `with_websocket_proxy`, `with_websocket_tls12` |
 /// | silent servers | [`with_silence_timeout`](Self::with_silence_timeout), [`with_idle_timeout`](Self::with_idle_timeout), [`with_keep_alive_interval`](Self::with_keep_alive_interval), [`with_in_flight_probe_interval`](Self::with_in_flight_probe_interval) |
 /// | limits of calls | [`with_max_depth`](Self::with_max_depth), [`with_max_queued_calls`](Self::with_max_queued_calls), [`with_max_queued_bytes`](Self::with_max_queued_bytes), [`with_max_streaming_calls_per_connection`](Self::with_max_streaming_calls_per_connection) |
-/// | performance | [`with_unary_stream_count`](Self::with_unary_stream_count), [`with_connection_window_size`](Self::with_connection_window_size), [`with_stream_window_size`](Self::with_stream_window_size), [`with_max_mtu`](Self::with_max_mtu), [`with_congestion_controller`](Self::with_congestion_controller), [`with_busy_polling`](Self::with_busy_polling), [`with_transit_limit`](Self::with_transit_limit), `with_mutual_compression` |
+/// | performance | [`with_unary_stream_count`](Self::with_unary_stream_count), [`with_connection_window_size`](Self::with_connection_window_size), [`with_stream_window_size`](Self::with_stream_window_size), [`with_max_mtu`](Self::with_max_mtu), [`with_congestion_controller`](Self::with_congestion_controller), [`with_busy_polling`](Self::with_busy_polling), `with_mutual_compression` |
 /// | tests (`simulation`) | `with_simulated_network` |
 ///
 /// Two settings set how long a peer may be silent. Use [`with_silence_timeout`](Self::with_silence_timeout), unless

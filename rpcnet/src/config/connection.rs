@@ -84,8 +84,6 @@ pub(crate) struct ConnectionSettings {
     pub(crate) certificate_reload_interval: Option<Duration>,
     /// The compression of large messages, if the peer supports it as well.
     pub(crate) compression: Compression,
-    /// Whether calls wait at this end while they would expire in the network's buffers.
-    pub(crate) limits_transit: bool,
     /// Whether the end that has accepted a connection may call the other one, too.
     pub(crate) is_duplex: bool,
     /// Whether to use turmoil's simulated network.
@@ -111,7 +109,6 @@ impl Default for ConnectionSettings {
             age_max: None,
             certificate_reload_interval: None,
             compression: Compression::None,
-            limits_transit: false,
             is_duplex: false,
             #[cfg(feature = "simulation")]
             simulated_network: false,
@@ -311,15 +308,6 @@ macro_rules! transport_setters {
             /// use it where CPU time is limited or shared, or for many concurrent calls.
             #[doc(alias = "busy_poll")]
             pub fn with_busy_polling(duration: Duration) => connection.settings.busy_polling = duration;
-
-            /// Sets whether this end holds its calls back while they keep expiring in the network's buffers (default:
-            /// `false`).
-            ///
-            /// It helps if a link is too slow for the unary calls of up to 64 KiB that are made, and its capacity is
-            /// unknown. Calls then wait at this end, which sends the ones that can still finish. A delay that others
-            /// cause looks the same, so the limit can also fail calls that would have succeeded. If you know how many
-            /// calls fit, prefer [`ConcurrencyLimit`](crate::interceptors::ConcurrencyLimit) on the client.
-            pub fn with_transit_limit(enabled: bool) => connection.settings.limits_transit = enabled;
 
             /// Sets the congestion control algorithm for sending (default: CUBIC if the round trip is below 2 ms or the
             /// network is simulated, and otherwise BBR). The peer may use a different one.

@@ -35,25 +35,11 @@ pub(super) enum FaultKind {
 /// The current fault of a link.
 pub(super) type Condition = watch::Sender<Option<FaultKind>>;
 
-/// Returns the time that a datagram needs now, in addition to half of the round trip.
-pub(super) type AddedDelay = fn() -> Duration;
-
 /// Forwards the datagrams that arrive at `port` to `upstream`, with a socket for each sender, like a NAT.
 pub(super) async fn relay(port: u16, upstream: SocketAddr, speed: Speed, condition: Condition) -> io::Result<()> {
-    relay_with_delay(port, upstream, speed, condition, Duration::default).await
-}
-
-/// Like [`relay`], for a path whose length changes.
-pub(super) async fn relay_with_delay(
-    port: u16,
-    upstream: SocketAddr,
-    speed: Speed,
-    condition: Condition,
-    added_delay: AddedDelay,
-) -> io::Result<()> {
     let front = Arc::new(UdpSocket::bind((Ipv4Addr::UNSPECIFIED, port)).await?);
-    let forward = Direction::new(speed, condition.clone(), added_delay);
-    let back = Arc::new(Direction::new(speed, condition, added_delay));
+    let forward = Direction::new(speed, condition.clone());
+    let back = Arc::new(Direction::new(speed, condition));
     let mut flows = HashMap::new();
     let mut buffer = [0; DATAGRAM_BYTES_MAX];
     loop {
@@ -79,7 +65,6 @@ async fn relay_back(from: Arc<UdpSocket>, direction: Arc<Direction>, front: Arc<
 
 struct Direction {
     speed: Speed,
-    added_delay: AddedDelay,
     condition: Condition,
     /// When the link has sent all its queued datagrams.
     free_at: Mutex<Instant>,
@@ -94,7 +79,7 @@ struct Datagram {
 }
 
 impl Direction {
-    fn new(speed: Speed, condition: Condition, added_delay: AddedDelay) -> Self {
+    fn new(speed: Speed, condition: Condition) -> Self {
         let (in_transit, mut datagrams) = mpsc::unbounded_channel::<Datagram>();
         let mut fault = condition.subscribe();
         tokio::spawn(async move {
@@ -105,7 +90,7 @@ impl Direction {
             }
         });
         let free_at = Mutex::new(Instant::now());
-        Self { speed, added_delay, condition, free_at, in_transit }
+        Self { speed, condition, free_at, in_transit }
     }
 
     fn send(&self, bytes: &[u8], from: &Arc<UdpSocket>, to: SocketAddr) {
@@ -116,7 +101,7 @@ impl Direction {
             return;
         }
         *free_at = now.max(*free_at) + self.time_for(bytes.len() + HEADER_BYTES);
-        let arrives_at = *free_at + self.speed.round_trip / 2 + (self.added_delay)();
+        let arrives_at = *free_at + self.speed.round_trip / 2;
         let _ = self.in_transit.send(Datagram { bytes: bytes.to_vec(), from: Arc::clone(from), to, arrives_at });
     }
 

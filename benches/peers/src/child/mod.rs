@@ -145,7 +145,6 @@ fn setup(common: &CommonArgs) -> Setup {
         max_payload_bytes: common.flow_bytes,
         layers: common.layers,
         timeout: None,
-        limits_transit: false,
         limit: None,
     }
 }

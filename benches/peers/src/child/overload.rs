@@ -37,7 +37,7 @@ pub(super) async fn run<S: System>(args: &OverloadArgs) -> Result<OverloadReport
     ensure!(capacity > 0.0, "no call ended within {CAPACITY_TIME:?}");
     drop(patient);
 
-    let setup = Setup { timeout: Some(TIMEOUT), limits_transit: true, ..setup(&args.common) };
+    let setup = Setup { timeout: Some(TIMEOUT), ..setup(&args.common) };
     let clients = connect_many::<S>(&args.server, &setup, args.connections).await?;
     let tally = Arc::new(Tally::new(args.limit));
     let half = args.seconds / 2;

@@ -152,8 +152,6 @@ pub(crate) struct Setup {
     pub(crate) layers: Option<Layers>,
     /// The timeout of rpcnet's and tonic's calls. `None` for the default.
     pub(crate) timeout: Option<Duration>,
-    /// Whether rpcnet's client has `with_transit_limit`.
-    pub(crate) limits_transit: bool,
     /// The limit of concurrent calls at the server, for rpcnet and tonic.
     pub(crate) limit: Option<Limit>,
 }

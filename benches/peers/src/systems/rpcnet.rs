@@ -116,7 +116,6 @@ fn client_config<C: Over>(setup: &Setup) -> Result<ClientConfig> {
     let mut config = ClientConfig::builder()
         .with_ca_cert(setup.certificates.authority.as_path())
         .with_server_name(SERVER_NAME)
-        .with_transit_limit(setup.limits_transit)
         .with_busy_polling(C::BUSY_POLLING);
     if let Some(mtu) = setup.mtu {
         config = config.with_max_mtu(mtu);

@@ -25,7 +25,7 @@ log = logging.getLogger("rpcnet")
 # How long requests are accepted after a go-away, because they may have been on their way.
 _GRACE = 2.0
 _LANES_MAX = 16
-_LANE_FRAMES = (wire.REQUEST, wire.CANCEL, wire.MARK, wire.FINISHED)
+_LANE_FRAMES = (wire.REQUEST, wire.CANCEL, wire.FINISHED)
 # A director uses only a quarter of the announced calls, and keeps the others for callbacks.
 _CALLS_PER_SLOT = 4
 
@@ -171,9 +171,6 @@ class Session:
         self._lanes += 1
         try:
             while (result := await reader.read(*_LANE_FRAMES))[0] != wire.FINISHED:
-                if result[0] == wire.MARK:
-                    await self._echo_mark(reader.stream)
-                    continue
                 id = wire.unpack(wire.U32, result[1])[0]
                 if result[0] == wire.REQUEST:
                     if id in calls or id >= self.calls_max:
@@ -188,13 +185,6 @@ class Session:
             self._lanes -= 1
             for call in calls.values():
                 call.cancel(Status.CANCELLED)
-
-    async def _echo_mark(self, lane: Stream) -> None:
-        """Queues the echo of a mark. Waits while the lane is full, so that echoes cannot accumulate."""
-        # Responses that follow the echo in this iteration of the loop would otherwise report no load.
-        self.report_load(lane)
-        lane.write(frame(wire.MARK))
-        await lane.drain()
 
     def _start_on_lane(self, call: Incoming, lane: Stream, free_id: Callable[[], object]) -> None:
         def complete(outcome: asyncio.Future[object]) -> None:

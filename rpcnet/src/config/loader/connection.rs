@@ -46,7 +46,7 @@ macro_rules! section {
             ("keep_alive_interval", |builder, value| Ok(builder.with_keep_alive_interval(value.optional_duration()?))),
             ("max_mtu", |builder, value| Ok(builder.with_max_mtu(value.parse()?))),
             ("busy_polling", |builder, value| Ok(builder.with_busy_polling(value.duration()?))),
-            ("transit_limit", |builder, value| Ok(builder.with_transit_limit(value.parse()?))),
+            ("transit_limit", |builder, value| super::connection::ignore_transit_limit($name, value).map(|()| builder)),
             ("congestion_controller", |builder, value| {
                 Ok(builder.with_congestion_controller(value.one_of(super::connection::CONGESTION_CONTROLLERS)?))
             }),
@@ -92,6 +92,16 @@ pub(super) const CIPHER_SUITES: &[(&str, CipherSuite)] = &[
     ("AES-256-GCM", CipherSuite::Aes256Gcm),
     ("ChaCha20-Poly1305", CipherSuite::ChaCha20Poly1305),
 ];
+
+/// Accepts the key `transit_limit`, which stored settings may have.
+pub(super) fn ignore_transit_limit(section: &str, value: &Value) -> Result<(), String> {
+    let _: bool = value.parse()?;
+    tracing::warn!(
+        section,
+        "the setting `transit_limit` has no effect: remove it, and limit the calls on a slow link with `ConcurrencyLimit`"
+    );
+    Ok(())
+}
 
 /// Returns the values of `cert` and `key`.
 pub(super) fn cert_and_key(settings: &Settings) -> Result<Option<(Pem, Pem)>, ConfigError> {

@@ -170,7 +170,7 @@ fn former_maximum_of_memory_becomes_the_budget() {
 fn the_example_in_the_book_has_every_key() {
     fn check<B>(section: &Section<B>, input: &Input) {
         let settings = section.read(input).expect("valid keys");
-        let keys = section.keys.iter().filter(|(key, _)| !FORMER_MEMORY_KEYS.contains(key));
+        let keys = section.keys.iter().filter(|(key, _)| !FORMER_MEMORY_KEYS.contains(key) && *key != "transit_limit");
         let missing: Vec<_> = keys.filter(|(key, _)| !settings.contains(key)).collect();
         assert!(missing.is_empty(), "[{}] {missing:?}", section.name);
     }

@@ -15,7 +15,6 @@
 //! |---|---|
 //! | `limits/waiting/order`, `limits/waiting/pressure`, `limits/waiting/estimate` | choose the next call; learn when callers give up, and how long calls take |
 //! | `limits/waiting/lines`, `limits/waiting/semaphore` | let methods or peers take turns, for slots, cores, starts and a client's permits |
-//! | `session/calling/transit`, `session/calling/lane/marks` | with `with_transit_limit`, measure the time in buffers, and limit the calls there |
 //! | `dispatch/waste` | finds the handlers that wait until it is too late, and advises slots |
 //! | `dispatch/learned_limit` | limits such handlers: blocked threads always, and others on request |
 

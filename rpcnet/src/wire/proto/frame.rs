@@ -64,8 +64,6 @@ byte_enum! {
         Load = 0x14,
         /// Lane: replaces a request that was cancelled while it was in the send buffer. The receiver skips the frame.
         Void = 0x13,
-        /// Lane: a position between the client's requests, which the server echoes between its responses.
-        Mark = 0x15,
         /// Streaming call: the handler has returned a stream of responses.
         Started = 0x93,
         /// Any stream except lanes and the control stream: a part of a message that continues in the next frame.

@@ -188,12 +188,10 @@ fn every_key_that_97f005a3_has_added_is_loaded() -> TestResult {
 #[test]
 fn every_key_that_94b79367_has_added_is_loaded_beside_the_tables_of_the_application() -> TestResult {
     let file = path("94b79367/rpcnet.toml");
-    let server = ServerConfig::development()
-        .with_proxy_protocol_from(["127.0.0.2", "10.0.0.0/24"])
-        .with_stream_dismissal(true)
-        .with_transit_limit(true);
+    let server =
+        ServerConfig::development().with_proxy_protocol_from(["127.0.0.2", "10.0.0.0/24"]).with_stream_dismissal(true);
     assert_same(&ServerConfig::from_file(&file)?, &server);
-    assert_same(&ClientConfig::from_file(&file)?, &ClientConfig::development().with_transit_limit(true));
+    assert_same(&ClientConfig::from_file(&file)?, &ClientConfig::development());
     Ok(())
 }
 

@@ -16,11 +16,11 @@ pub struct Plan {
     pub route: Route,
     /// The offered calls, as a multiple of the capacity.
     pub load: f64,
-    /// The difference from equal calls on a steady path.
+    /// The difference from equal calls.
     pub variation: Variation,
 }
 
-/// A difference from equal calls on a steady path.
+/// A difference from equal calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Variation {
     /// There is none.
@@ -29,12 +29,6 @@ pub enum Variation {
     MixedTimeouts,
     /// A few queries go to a backend that never answers.
     DeadBackend,
-    /// The link's round trip wanders by up to 300 ms.
-    WanderingDelay,
-    /// The link's round trip grows to 600 ms after the overload.
-    LongerPath,
-    /// The client refuses calls above a limit, and does not hold them back.
-    ClientLimit,
 }
 
 /// The resource that limits a server. Each pool has a database whose queries continue if their calls end.

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     BuildSeeded,
-    link::{AddedDelay, Condition, Speed, relay_with_delay, wandering},
+    link::{Condition, Speed, relay},
 };
 
 /// Runs a plan.
@@ -45,7 +45,7 @@ pub fn run(plan: Plan) -> Figures {
         let speed = Speed { bits_per_second: LINK_BITS_PER_SECOND, round_trip: ROUND_TRIP };
         sim.host(LINK, move || async move {
             let server = (turmoil::lookup(SERVER), PORT).into();
-            Ok(relay_with_delay(PORT, server, speed, Condition::new(None), added_delay(plan.variation)).await?)
+            Ok(relay(PORT, server, speed, Condition::new(None)).await?)
         });
     }
     if matches!(plan.route, Route::Director | Route::Chain | Route::Twice) {
@@ -54,19 +54,6 @@ pub fn run(plan: Plan) -> Figures {
     sim.client("callers", Rc::clone(&world).call());
     sim.run().expect("no host fails");
     world.figures.get()
-}
-
-fn added_delay(variation: Variation) -> AddedDelay {
-    match variation {
-        Variation::WanderingDelay => || WANDERING_DELAY.mul_f64(wandering(turmoil::elapsed())),
-        Variation::LongerPath => || {
-            let timeout = Bottleneck::Uplink.timeout();
-            let change_at = START_TIME + timeout * (OVERLOAD_TIMEOUTS + CHANGE_TIMEOUTS - 1);
-            let since_change = turmoil::elapsed().saturating_sub(change_at);
-            LONGER_DELAY.mul_f64(since_change.div_duration_f64(timeout).min(1.0))
-        },
-        _ => Duration::default,
-    }
 }
 
 /// The state that all hosts share.
@@ -105,7 +92,7 @@ impl World {
                 AnyChannel::new(local.insert(self.plan.bottleneck.add_to(self.builder()?).start().await?).channel())
             }
         };
-        let limit = (self.plan.variation == Variation::ClientLimit).then(|| ConcurrencyLimit::refuse_above(CALLS_MAX));
+        let limit = self.plan.bottleneck.is_link().then(|| ConcurrencyLimit::refuse_above(CALLS_MAX));
         let client = StoreClient::new(AnyChannel::new(channel.with_interceptor(limit)));
         self.figures.set(offer(self.plan, client).await);
         Ok(())
@@ -133,8 +120,7 @@ impl World {
     }
 
     fn client_config(&self) -> Result<ClientConfig> {
-        let limits_transit = self.plan.bottleneck.is_link() && self.plan.variation != Variation::ClientLimit;
-        let config = ClientConfig::trusting(&self.identity).with_server_name(SERVER).with_transit_limit(limits_transit);
+        let config = ClientConfig::trusting(&self.identity).with_server_name(SERVER);
         Ok(config.with_simulated_network().build()?)
     }
 }
@@ -150,9 +136,7 @@ async fn offer(Plan { bottleneck, route, load, variation }: Plan, client: StoreC
     let (start, mut at) = (Instant::now(), Duration::ZERO);
     let (mut calls, mut patient_calls) = (JoinSet::new(), JoinSet::new());
     let counted = limit * SETTLING_TIMEOUTS..limit * OVERLOAD_TIMEOUTS;
-    let steady_from =
-        counted.end + limit * if variation == Variation::LongerPath { CHANGE_TIMEOUTS + NOTICE_TIMEOUTS } else { 0 };
-    while at < steady_from + limit * RECOVERY_TIMEOUTS {
+    while at < counted.end + limit * RECOVERY_TIMEOUTS {
         sleep_until(start + at).await;
         let request = bottleneck.message(Bottleneck::Uplink);
         match variation {
@@ -173,7 +157,7 @@ async fn offer(Plan { bottleneck, route, load, variation }: Plan, client: StoreC
     let last_failure = calls.iter().filter(|(_, end)| end.is_none()).map(|(at, _)| *at).max().unwrap_or_default();
     Figures {
         successes: successes as f64 / capacity / (counted.end - counted.start).as_secs_f64(),
-        recovery: last_failure.saturating_sub(steady_from).div_duration_f64(limit),
+        recovery: last_failure.saturating_sub(counted.end).div_duration_f64(limit),
         patient_failures: patient_calls.join_all().await.iter().filter(|end| !matches!(end, Ok(Ok(_)))).count(),
     }
 }
@@ -198,22 +182,12 @@ const SETTLING_TIMEOUTS: u32 = 10;
 const OVERLOAD_TIMEOUTS: u32 = 15;
 const RECOVERY_TIMEOUTS: u32 = 5;
 
-/// A path that becomes longer does so in the last of this many timeouts after the overload.
-const CHANGE_TIMEOUTS: u32 = 2;
-
-/// The 10 s in which a client measures its path again, as FAILURES.md states.
-const NOTICE_TIMEOUTS: u32 = 5;
-
 const NORMAL_LOAD: f64 = 0.5;
 
 /// The time of a patient call, in timeouts of the others.
 const PATIENT_TIMEOUTS: u32 = 10;
 
 const CALLS_PER_DEAD_ONE: usize = 100;
-
-/// The most that the variations of a link add to the delay in each direction.
-const WANDERING_DELAY: Duration = Duration::from_millis(150);
-const LONGER_DELAY: Duration = Duration::from_millis(290);
 
 /// A client's limit: the calls that its link carries in a quarter of their timeout.
 const CALLS_MAX: usize = 6;

@@ -94,10 +94,6 @@ bottlenecks! {
     pool_with_a_dead_backend: Slots, DeadBackend, [(Route::Cluster, 0.8)];
     uplink: Uplink, None, [(Route::Direct, 2.0)];
     downlink: Downlink, None, [(Route::Cluster, 2.0)];
-    uplink_with_a_wandering_delay: Uplink, WanderingDelay, [(Route::Direct, 2.0)];
-    uplink_whose_path_grows_afterwards: Uplink, LongerPath, [(Route::Direct, 1.3)];
-    downlink_whose_path_grows_afterwards: Downlink, LongerPath, [(Route::Direct, 1.3)];
-    uplink_with_a_limit_at_the_client: Uplink, ClientLimit, [(Route::Direct, 2.0)];
 }
 
 #[rpcnet::service]

@@ -8,7 +8,7 @@ use std::{
     task::{self, Poll, ready},
 };
 
-use super::{Exchange, Lane, Writer, marks::Marks, tasks_dropped};
+use super::{Exchange, Lane, Writer, tasks_dropped};
 use crate::{
     RpcError,
     call::Response,
@@ -24,7 +24,6 @@ pub(crate) struct Driver {
     reader: FrameReader,
     exchange: Exchange,
     load_reports: LoadReports,
-    marks: Marks,
     /// Whether the carrier has not accepted the last batch yet.
     is_blocked: bool,
     /// Fires when the first call may have expired.
@@ -44,16 +43,9 @@ impl Driver {
             reader: FrameReader::default(),
             exchange: Exchange::default(),
             load_reports,
-            marks: Marks::new(),
             is_blocked: true,
             timer: None,
         }
-    }
-
-    /// Returns the driver for the first lane of its connection.
-    pub(crate) fn of_first_lane(mut self) -> Self {
-        self.marks.is_first_lane = true;
-        self
     }
 
     /// Runs until the lane fails or the server ends it. All calls of the lane have ended when this method returns.
@@ -70,7 +62,6 @@ impl Driver {
 
     /// Sends requests and receives responses. Returns the error that ends the lane.
     fn poll_drive(&mut self, cx: &mut task::Context<'_>) -> Poll<RpcError> {
-        self.marks.begin_turn(&self.lane.permits, cx);
         let mut read = self.read(cx);
         if self.is_blocked {
             // The carrier may have been blocked for a long time. With the current time, the lane withdraws expired
@@ -90,7 +81,6 @@ impl Driver {
             if has_expired {
                 return Poll::Ready(self.read_to_end(Path::expired_error(), cx));
             }
-            self.marks.after_exchange(&mut self.exchange, &self.lane.permits, cx);
             let sent = match self.poll_write(cx) {
                 Poll::Ready(Err(error)) => return Poll::Ready(self.read_to_end(error, cx)),
                 Poll::Ready(Ok(sent)) => sent,
@@ -155,7 +145,6 @@ impl Driver {
                         self.exchange.responses.push((head.call_id, Response::from_frame(head, message)));
                     }
                     FrameKind::Load => *load = Some(read_load(&payload)?),
-                    FrameKind::Mark => self.marks.on_echo(&self.lane.permits, self.lane.path.min_rtt()),
                     FrameKind::Void => {}
                     _ => return Err(kind.unexpected()),
                 }

@@ -3,7 +3,6 @@
 //! Callers append requests, and one task sends them and returns the responses. A lone caller sends its request itself.
 
 mod driver;
-mod marks;
 mod pending;
 mod pool;
 mod response_future;
@@ -170,10 +169,7 @@ impl Lane {
         if !state_ref.driver.as_ref().is_some_and(|driver| driver.will_wake(cx.waker())) {
             state_ref.driver = Some(cx.waker().clone());
         }
-        exchange.calls = state_ref.pending.len();
-        exchange.has_several_calls = exchange.calls > 1;
-        exchange.taken = state_ref.out.taken();
-        exchange.given_up = exchange.given_up.max(state_ref.pending.take_given_up());
+        exchange.has_several_calls = state_ref.pending.len() > 1;
         exchange.next_due = state_ref.pending.next_due();
         let freed = state_ref.pending.take_freed();
         drop(state);
@@ -378,12 +374,6 @@ pub(crate) struct Exchange {
     pub(crate) batch: BytesMut,
     /// Output: whether other callers may add requests soon, which can share a packet with this batch.
     pub(crate) has_several_calls: bool,
-    /// Output: the number of call ids in use.
-    pub(crate) calls: usize,
-    /// Output: the position in the lane's data at which the batch ends.
-    pub(crate) taken: u64,
-    /// Output: the position of the last request whose call has expired or was cancelled, until the driver takes it.
-    pub(crate) given_up: Option<u64>,
     /// Output: the time at which the next call expires.
     pub(crate) next_due: Option<Instant>,
     /// A buffer for wakers. It is kept here so that its memory is reused.

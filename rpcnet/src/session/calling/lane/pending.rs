@@ -31,8 +31,6 @@ pub(crate) struct Pending {
     freed: usize,
     /// The earliest time at which a call may expire.
     earliest: Option<Instant>,
-    /// The position of the last request that was given up since the last call to [`Pending::take_given_up`].
-    given_up: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -232,7 +230,6 @@ impl Pending {
                 continue;
             };
             if slot.timers.deadline <= now {
-                self.given_up = self.given_up.max(Some(slot.position));
                 let (executed, left) = slot.give_up(taken);
                 wakers.extend(slot.caller.complete(Err(deadline_exceeded(executed))));
                 expired(id as u32, left);
@@ -251,11 +248,6 @@ impl Pending {
         self.slots.len() - self.free.len()
     }
 
-    /// Returns the position of the last request whose call has expired or was cancelled, and forgets it.
-    pub(crate) fn take_given_up(&mut self) -> Option<u64> {
-        self.given_up.take()
-    }
-
     /// Returns the time at which [`Pending::expire`] must be called next.
     pub(crate) fn next_due(&self) -> Option<Instant> {
         self.earliest
@@ -270,7 +262,6 @@ impl Pending {
             self.release(id);
             return CancelAction::Nothing;
         }
-        self.given_up = self.given_up.max(Some(slot.position));
         if slot.position >= taken {
             let position = slot.position;
             slot.is_outstanding = false;

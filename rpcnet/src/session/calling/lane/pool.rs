@@ -44,12 +44,11 @@ impl LanePool {
         }
     }
 
-    /// Returns the lane for the next call. Lanes are picked in round-robin order. While calls are held back, all use the
-    /// first lane, so that they arrive in order and their delay is predictable.
+    /// Returns the lane for the next call. Lanes are picked in round-robin order.
     #[inline]
     pub(crate) fn pick(&self) -> &Lane {
         let others = self.others();
-        if others.is_empty() || self.first.1.permits.is_held() {
+        if others.is_empty() {
             return &self.first.1;
         }
         let turn = self.next.fetch_add(1, Ordering::Relaxed) % (1 + others.len());

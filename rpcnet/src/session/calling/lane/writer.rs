@@ -57,9 +57,8 @@ impl Lane {
         mut state: MutexGuard<'_, LaneState>,
         request: &LaneRequest<'_>,
     ) -> Option<Waker> {
-        // Marks and expired connections are left to the driver.
-        let is_alone =
-            !state.driver_woken && state.pending.len() == 1 && !self.permits.is_held() && !self.has_expired();
+        // Expired connections are left to the driver.
+        let is_alone = !state.driver_woken && state.pending.len() == 1 && !self.has_expired();
         let mut guard = (is_alone && !request.is_elsewhere).then(|| self.writer.try_lock()).flatten();
         let writer = guard.as_deref_mut().and_then(Option::as_mut).filter(|writer| writer.unsent.is_empty());
         let Some(writer) = writer else { return state.wake_driver() };

@@ -186,7 +186,6 @@ impl<'a> Lane<'a> {
                     self.calls.serve(&head, message)?;
                 }
                 FrameKind::Cancel => self.calls.cancel(read_cancel(&payload)?),
-                FrameKind::Mark => self.calls.writer.put_echo(),
                 FrameKind::Void => {}
                 _ => return Err(kind.unexpected()),
             }

@@ -16,7 +16,7 @@ use crate::{
     carrier::{SendStream, SentBuffers},
     limits::{CallCharge, MemoryReservation, Resource, Use},
     session::serving::{Session, response_queue::CompletedCalls},
-    wire::{FrameBuffer, FrameKind, put_frame, put_load},
+    wire::{FrameBuffer, put_load},
 };
 
 /// The sending half of a lane.
@@ -91,11 +91,6 @@ impl<'a> Writer<'a> {
     pub(super) fn put(&mut self, call_id: u32, reply: &Reply) {
         self.message_bytes += reply.message.as_slice().len();
         reply.put(call_id, self.out.end());
-    }
-
-    /// Adds the echo of a client's mark to the batch.
-    pub(super) fn put_echo(&mut self) {
-        put_frame(self.out.end(), FrameKind::Mark, &[]);
     }
 
     /// Moves the responses and permits of calls to the batch. The writer takes over their memory.
