@@ -10,7 +10,7 @@ use super::{ErrorMessage, HandlerError, Origin, UNEXPECTED};
 use crate::{ErrorClass, call::outcome::TYPED_ERROR_PREFIX, wire::printable};
 
 thread_local! {
-    /// The errors that have been displayed while [`Link::of`] runs, and `None` at other times.
+    /// The errors that have been displayed while [`ChainedError::of`] runs, and `None` at other times.
     static DISPLAYED: RefCell<Option<Vec<HandlerError>>> = const { RefCell::new(None) };
 }
 
@@ -25,13 +25,13 @@ fn replace_displayed(errors: Option<Vec<HandlerError>>) -> Option<Vec<HandlerErr
 }
 
 /// One error of a chain of sources.
-struct Link {
+struct ChainedError {
     text: String,
     /// The error whose message is part of the text.
     shown: Option<HandlerError>,
 }
 
-impl Link {
+impl ChainedError {
     fn of(error: &dyn Error) -> Self {
         /// Ends the recording, even if `Display` panics.
         struct Restore(Option<Vec<HandlerError>>);
@@ -57,18 +57,18 @@ impl Link {
     }
 }
 
-fn links(error: &dyn Error) -> impl Iterator<Item = Link> {
+fn chained_errors(error: &dyn Error) -> impl Iterator<Item = ChainedError> {
     let sources = iter::successors(error.source(), |&error| error.source()).take(SOURCES_MAX);
-    iter::once(Link::of(error)).chain(sources.map(|source| match source.downcast_ref::<ErrorMessage>() {
+    iter::once(ChainedError::of(error)).chain(sources.map(|source| match source.downcast_ref::<ErrorMessage>() {
         // This is the source of an enum's variant that contains a `HandlerError`.
-        Some(message) => Link { text: message.full_text().to_owned(), shown: None },
-        None => Link::of(source),
+        Some(message) => ChainedError { text: message.full_text().to_owned(), shown: None },
+        None => ChainedError::of(source),
     }))
 }
 
 /// Returns the messages of an error and of its sources, for a log.
 pub(in crate::call) fn chain(error: &dyn Error) -> String {
-    Vec::from_iter(links(error).map(|link| link.full_text())).join(": ")
+    Vec::from_iter(chained_errors(error).map(|chained| chained.full_text())).join(": ")
 }
 
 /// A [`HandlerError`] in a chain of sources.
@@ -81,7 +81,7 @@ pub(super) enum Found {
 
 /// Returns the outermost [`HandlerError`] of a chain. The sources of a `CallError` belong to another handler.
 pub(super) fn find(error: &dyn Error) -> Option<Found> {
-    for Link { text, shown } in links(error) {
+    for ChainedError { text, shown } in chained_errors(error) {
         match text.strip_prefix(TYPED_ERROR_PREFIX) {
             Some(message) => return shown.filter(|error| error.to_string() == message).map(Found::InCallError),
             None if shown.as_ref().is_some_and(|error| error.to_string() == text) => return shown.map(Found::Itself),

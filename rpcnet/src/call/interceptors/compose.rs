@@ -64,7 +64,7 @@ impl<I: Interceptor, N: Next> Next for Inner<'_, I, N> {
 
 /// Interceptors, starting with the outermost one.
 #[derive(Clone, Default)]
-pub(crate) struct InterceptorChain(Vec<Arc<dyn Link>>);
+pub(crate) struct InterceptorChain(Vec<Arc<dyn DynInterceptor>>);
 
 impl InterceptorChain {
     /// Adds an interceptor that sees calls first.
@@ -77,17 +77,20 @@ impl InterceptorChain {
         if self.0.is_empty() {
             return None;
         }
-        let links = self.0.clone();
+        let interceptors = self.0.clone();
         let mut call = describe();
-        Some(Interception::new(deadline, |end| async move { Rest { links: &links, end }.run(&mut call).await }))
+        Some(Interception::new(deadline, |end| async move {
+            Rest { interceptors: &interceptors, end }.run(&mut call).await
+        }))
     }
 }
 
-trait Link: Send + Sync {
+/// The form of [`Interceptor`] that can be a trait object.
+trait DynInterceptor: Send + Sync {
     fn pass<'a>(&'a self, call: &'a mut Call, rest: Rest<'a>) -> BoxFuture<'a, Result<Success, RpcError>>;
 }
 
-impl<I: Interceptor> Link for I {
+impl<I: Interceptor> DynInterceptor for I {
     fn pass<'a>(&'a self, call: &'a mut Call, rest: Rest<'a>) -> BoxFuture<'a, Result<Success, RpcError>> {
         Box::pin(self.intercept(call, rest))
     }
@@ -95,14 +98,14 @@ impl<I: Interceptor> Link for I {
 
 /// The interceptors that a call has not passed yet.
 struct Rest<'a> {
-    links: &'a [Arc<dyn Link>],
+    interceptors: &'a [Arc<dyn DynInterceptor>],
     end: HandOver,
 }
 
 impl Next for Rest<'_> {
     async fn run(self, call: &mut Call) -> Result<Success, RpcError> {
-        match self.links.split_first() {
-            Some((first, links)) => first.pass(call, Rest { links, end: self.end }).await,
+        match self.interceptors.split_first() {
+            Some((first, interceptors)) => first.pass(call, Rest { interceptors, end: self.end }).await,
             None => self.end.run(call).await,
         }
     }
