@@ -9,7 +9,7 @@
 //!
 //! | step | module |
 //! |---|---|
-//! | check the caller, the method and the limits; set the deadline | `admission` |
+//! | check the caller, the method and the limits; set the deadline | `call_checks` |
 //! | find the user: that of the connection, of a director, or from the authentication hook; stop the call when its login ends | `login`, `call_login`, `authentication` |
 //! | create the context; poll a fast handler once | `start` |
 //! | wait for the account's turn, or until the server's only handler is woken, and spawn a task | `tasks`, `sleeper` |
@@ -24,9 +24,9 @@
 //! computes, it waits for a core, as a task waits for a worker thread. That wait ignores blocked threads, and is
 //! bounded.
 
-mod admission;
 mod authentication;
 mod batcher;
+mod call_checks;
 mod call_login;
 mod computing;
 mod dispatcher;
@@ -55,10 +55,10 @@ pub use batcher::{BatchError, Batcher};
 pub use errors::ErrorCount;
 pub use in_process::InProcess;
 
-pub(crate) use admission::{AdmittedCall, Arrival, CallRequest, count_late_refusal, no_memory};
 #[cfg(websocket)]
 pub(crate) use authentication::{Decision, HookError};
 pub(crate) use authentication::{Login, LoginPolicy, Logout, PERMIT_REFLECTION};
+pub(crate) use call_checks::{AdmittedCall, Arrival, CallRequest, count_late_refusal, no_memory};
 pub(crate) use host::Host;
 pub(crate) use local::{Additions, LocalSession};
 pub(crate) use login::{Evidence, Exemption};

@@ -9,8 +9,8 @@ use s2n_quic::{
 use s2n_quic_core::transport;
 
 use super::{
-    admission::HandshakeAdmission,
     errors::tls_alert,
+    handshake_limit::HandshakeAdmission,
     reset::ForeignResets,
     workarounds::{Paths, reserved_addresses, system_ports},
 };

@@ -6,9 +6,9 @@ use s2n_quic::provider::tls::rustls as quic_tls;
 
 use super::{
     Connection, Socket,
-    admission::HandshakeAdmission,
     errors::{no_socket, refused},
     events::Recorder,
+    handshake_limit::HandshakeAdmission,
     reset,
     settings::{self, LimitsByPeer, MtuByPath},
     udp::{ServerRole, SocketHandle, Steering},

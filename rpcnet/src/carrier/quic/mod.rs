@@ -3,7 +3,6 @@
 //! [`connect`] opens a connection, and a [`Listener`] accepts them. Each has an endpoint, which is a socket ([`udp`])
 //! and one task ([`event_loop`]). [`workarounds`] lists everything that depends on the version of s2n-quic.
 
-mod admission;
 mod client;
 mod clock;
 mod congestion;
@@ -13,6 +12,7 @@ mod event_loop;
 mod events;
 #[cfg_attr(not(linux), path = "handover/unsupported.rs")]
 mod handover;
+mod handshake_limit;
 mod listener;
 mod port_unreachable;
 mod reachability;
@@ -43,13 +43,13 @@ use s2n_quic::{
 };
 use tokio::sync::Notify;
 
-pub(crate) use admission::HandshakeAdmission;
 pub(crate) use client::connect;
 #[cfg(feature = "tcp")]
 pub(crate) use errors::is_other_program;
 #[cfg(all(test, feature = "tcp"))]
 pub(crate) use errors::other_program;
 pub(crate) use handover::SharedPort;
+pub(crate) use handshake_limit::HandshakeAdmission;
 pub(crate) use listener::{Listener, bind};
 pub(crate) use reachability::reachable;
 pub(crate) use socket::Socket;

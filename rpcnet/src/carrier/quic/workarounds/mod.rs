@@ -42,7 +42,7 @@
 //! | Retired connection ids are kept for three round trips | `add_rare_frame` in `workarounds/reassembly.rs` | `RTT_MULTIPLIER`, `on_retire_connection_id`, `connection_id_interest` in `transport/connection/local_id_registry.rs` |
 //! | A stream's table of unacknowledged packets grows with each packet of the connection | `on_sent` in `workarounds/reassembly.rs` | `Set` in `transport/sync/data_sender/transmissions.rs`; `insert_or_update`, `resize` in `core/packet/number/map.rs` |
 //! | Most acknowledgements of skipped packet numbers are accepted | `on_acknowledged` in `workarounds/reassembly.rs` | `on_packet_ack` in `transport/space/tx_packet_numbers.rs`; `opt_ack` in `transport/space/application.rs` |
-//! | Two handshakes with one original connection id fail a debug assertion | `decide` in `admission.rs`, for clients that keep their address | `handle_initial_packet` in `transport/endpoint/initial.rs` |
+//! | Two handshakes with one original connection id fail a debug assertion | `decide` in `handshake_limit.rs`, for clients that keep their address | `handle_initial_packet` in `transport/endpoint/initial.rs` |
 //! | Any number of packets without a connection is queued | `udp/sender.rs` | `queue` in `transport/endpoint/stateless_reset.rs`; `queue` in `transport/endpoint/retry.rs`; `queue` in `transport/endpoint/connection_close.rs` |
 //!
 //! # Addresses and paths
@@ -70,7 +70,7 @@
 //! | A session that rustls refuses panics | `carrier/tls/initial_suite.rs` | `new_client_session` in `rustls/client.rs`; `new_server_session` in `rustls/server.rs` |
 //! | Sessions cannot be resumed with rustls | the disabled tickets in `carrier/tls.rs` | `Session`, `poll_impl` in `rustls/session.rs` |
 //! | A client gets no error if its first packet is rejected | the advice for handshake timeouts in `errors.rs` | `handle_initial_packet` in `transport/endpoint/mod.rs`; `handle_initial_packet` in `transport/endpoint/initial.rs` |
-//! | The number of handshakes is reported only for clients without a token | `Slots` in `admission.rs` | `retry_token_dcid`, `connection_allowed` in `transport/endpoint/mod.rs` |
+//! | The number of handshakes is reported only for clients without a token | `Slots` in `handshake_limit.rs` | `retry_token_dcid`, `connection_allowed` in `transport/endpoint/mod.rs` |
 //! | A dropped attempt to connect continues | `HandshakeGuard` in `client.rs` | `behaviour::dropped_attempt_to_connect_continues` |
 //!
 //! # Endpoints
@@ -78,7 +78,7 @@
 //! | Behaviour of s2n-quic | Workaround | Test or cause |
 //! |---|---|---|
 //! | The event for a dropped datagram has no address | `LastSource` in `reset.rs` | `receive_datagram` in `transport/endpoint/mod.rs` |
-//! | A server cannot stop accepting connections | `on_connection_attempt` in `admission.rs` | `Server` in `quic/server.rs` |
+//! | A server cannot stop accepting connections | `on_connection_attempt` in `handshake_limit.rs` | `Server` in `quic/server.rs` |
 //! | Neither a sent close frame nor a closed socket is reported | `CLOSE_GRACE` in `carrier/mod.rs` | `close` in `quic/connection/handle.rs`; `Server` in `quic/server.rs`; `Client` in `quic/client.rs` |
 //! | A connection closes for three probe timeouts, including their backoff | `SocketCloser` in `client.rs` | `current_pto`, `close` in `transport/connection/connection_impl.rs` |
 //! | Only a failed operation reports why a connection has ended | `close_reason` in `carrier/quic/mod.rs` | `keep_alive` in `transport/connection/connection_impl.rs` |
