@@ -1,4 +1,4 @@
-//! Decides which texts leave a server: those of errors, of reports on expired calls, and of readiness checks.
+//! Decides which texts leave a server in errors, in reports on expired calls, and from readiness checks.
 //!
 //! A text from inside a server can have paths, addresses and the names of back ends. The log gets all of it, and a
 //! caller only with [`SendErrorTexts`].

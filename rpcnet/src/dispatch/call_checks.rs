@@ -80,7 +80,7 @@ pub(crate) struct AdmittedCall<'a> {
     /// Whether a director or a gateway makes the call for another caller.
     pub(super) is_forwarded: bool,
     /// Whether the caller would rather use another server than wait for memory.
-    pub(super) has_alternative: bool,
+    pub(crate) has_alternative: bool,
     pub(super) priority: Option<i16>,
     pub(super) encoding: Encoding,
     /// The fingerprint of the caller's schema, or 0.

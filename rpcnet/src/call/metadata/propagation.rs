@@ -46,7 +46,7 @@ impl Metadata {
         }
     }
 
-    /// Returns the entries that a director sends to a worker, besides those that any call inherits.
+    /// Returns the entries that a director sends to a worker, besides the inherited ones.
     pub(crate) fn for_worker(&self) -> Self {
         Self::of(self.entries().iter().filter(|entry| entry.reach == Reach::Requested && !is_reserved(&entry.name)))
     }
@@ -106,7 +106,7 @@ fn log_dropped(name: &str) {
     }
 }
 
-/// The entries that would make a caller's credentials look like those of the director.
+/// The entries that would make a caller's credentials look like the director's.
 const CREDENTIALS: [&str; 4] = ["authorization", "cookie", "proxy-authorization", "x-api-key"];
 
 /// Callers choose the names, so the log gets only this many.

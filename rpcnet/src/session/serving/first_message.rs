@@ -21,6 +21,8 @@ pub(super) struct FirstMessage<'a> {
     deadline: Option<Instant>,
     rank: Precedence,
     flow: Flow,
+    /// Whether the client of a stream would rather use another server than wait for memory.
+    has_alternative: bool,
     compression: Compression,
     method: &'static str,
 }
@@ -33,7 +35,8 @@ impl<'a> FirstMessage<'a> {
         compression: Compression,
     ) -> Self {
         let rank = Precedence::Priority(Reverse(call.metadata.priority().unwrap_or(0)));
-        Self { session, deadline: call.deadline, rank, flow, compression, method: call.route.name }
+        let has_alternative = call.has_alternative;
+        Self { session, deadline: call.deadline, rank, flow, has_alternative, compression, method: call.route.name }
     }
 
     /// Reads the message and decompresses it, unless the deadline passes or the server stops. The inner error is a reply
@@ -100,7 +103,10 @@ impl<'a> FirstMessage<'a> {
                 memory.await_data();
                 unannounced = UNANNOUNCED_BYTES_MAX;
                 if let Some(size) = incoming::announced_size(share, frames).await? {
-                    self.wait_for_memory(size, frames, memory).await?;
+                    match self.has_alternative {
+                        true => memory.grow_to(Use::Request, self.checked(size)?)?,
+                        false => self.wait_for_memory(size, frames, memory).await?,
+                    }
                     frames.grant_message(size);
                 }
             }

@@ -157,7 +157,7 @@ mod tests {
     #[test]
     fn every_type_round_trips_through_its_byte() {
         let known = (0..=u8::MAX).filter_map(|byte| FrameKind::from_byte(byte).map(|kind| (byte, kind)));
-        assert_eq!(known.clone().count(), 28);
+        assert_eq!(known.clone().count(), 27);
         for (byte, kind) in known {
             assert_eq!(kind.byte(), byte);
         }

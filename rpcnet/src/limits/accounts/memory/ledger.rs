@@ -34,7 +34,7 @@ pub(crate) struct MemoryLedger<C> {
     lines: BTreeMap<MemoryLine, LineWaiters>,
     /// The turns that are taken.
     turns: BTreeMap<MemoryLine, Turn>,
-    /// The kinds of requests of which some were refused for a stall, and others still wait.
+    /// The kinds of requests of which some were refused for a stall in the current shortage.
     stalled: Vec<(Use, Size)>,
     arrivals: u64,
     /// The number of checks for which the last refusal still counts as a shortage.

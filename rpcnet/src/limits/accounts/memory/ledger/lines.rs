@@ -51,6 +51,7 @@ impl<C: Clone> MemoryLedger<C> {
 
     /// Changes a holding if it shrinks, or if there is memory for it now.
     pub(crate) fn try_claim(&mut self, id: HoldingId, claim: &MemoryClaim) -> bool {
+        self.forget_stalls();
         let Some(source) = self.source(id, claim) else { return false };
         self.leave_line(id);
         let frees_memory = self.grant(id, claim, source);
@@ -148,7 +149,7 @@ impl<C: Clone> MemoryLedger<C> {
     }
 
     /// Counts a check, and refuses the waiters that have stalled behind their possible callers. The next chain of
-    /// calls would take the freed turns and stall again, so such calls then do not wait while their kind has waiters.
+    /// calls would take the freed turns and stall again, so such calls then do not wait until the shortage has ended.
     pub(super) fn refuse_stalled_waiters(&mut self, idle_checks_max: u32) {
         self.lines.values_mut().for_each(|waiting| waiting.idle_checks = waiting.idle_checks.saturating_add(1));
         let has_stalled = |(line, waiting): &(&MemoryLine, &LineWaiters)| {
@@ -169,11 +170,11 @@ impl<C: Clone> MemoryLedger<C> {
                 self.wakers.extend(holding.waker.clone());
             }
         }
-        self.forget_stalls();
     }
 
+    /// Ends the stall of each kind whose requests neither wait nor need a turn.
     fn forget_stalls(&mut self) {
-        self.stalled.retain(|kind| self.lines.keys().any(|line| line.kind() == *kind));
+        self.stalled.retain(|kind| self.lines.keys().chain(self.turns.keys()).any(|line| line.kind() == *kind));
     }
 
     /// Returns whether all turns that a request could get may belong to the handlers that wait for it.
@@ -200,7 +201,6 @@ impl<C: Clone> MemoryLedger<C> {
             waiting.connections.retain(|other| *other != connection);
             if waiting.connections.is_empty() {
                 self.lines.remove(&line);
-                self.forget_stalls();
             }
         }
     }
@@ -246,7 +246,6 @@ impl<C: Clone> MemoryLedger<C> {
         if !blocked.is_empty() {
             self.lines.insert(line, LineWaiters { connections: blocked, blocked_at: self.level(), idle_checks });
         }
-        self.forget_stalls();
     }
 }
 
