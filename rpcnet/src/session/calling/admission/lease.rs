@@ -233,14 +233,13 @@ impl Drop for Lease {
     fn drop(&mut self) {
         self.pool.occupants.lock().remove(self.method);
         let mut state = self.pool.state.lock();
+        let mut stopped = None;
         match self.call {
             LeaseProgress::NotBorrowed => return,
             LeaseProgress::Unsent => state.borrower.release(),
             LeaseProgress::Sent(at) => {
                 let duration = state.durations.entry(self.method_id).or_default();
-                if let Some(feedback) = &self.feedback {
-                    feedback.on_stopped(at, duration.mean());
-                }
+                stopped = Some((at, duration.mean()));
                 duration.record_stopped(at.elapsed());
                 state.borrower.abandon();
             }
@@ -250,5 +249,8 @@ impl Drop for Lease {
             }
         }
         self.pool.settle(state);
+        if let Some((feedback, (started_at, usually))) = self.feedback.as_ref().zip(stopped) {
+            feedback.on_stopped(started_at, usually);
+        }
     }
 }
