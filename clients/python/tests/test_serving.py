@@ -81,7 +81,7 @@ async def test_worker_is_found_by_its_tags_and_registers_again(api, targets, con
         assert await director("call_worker", f"via={carrier}", "two") == "TWO"
 
 
-async def test_worker_renews_its_registration_during_a_long_call(api, targets, director):
+async def test_worker_stays_registered_during_a_long_call(api, targets, director):
     async def outlast_lease(text):
         await asyncio.sleep(float(text))
         return text
@@ -90,7 +90,7 @@ async def test_worker_renews_its_registration_during_a_long_call(api, targets, d
         assert [await director("call_worker", "test=renewal", text) for text in ("2", "0")] == ["2", "0"]
 
 
-async def test_worker_stays_registered_until_it_is_refused_or_its_lease_ends(api, targets, monkeypatch):
+async def test_worker_repeats_its_registration_until_it_is_accepted(api, targets, monkeypatch):
     results = asyncio.Queue()
 
     async def register(*_):
@@ -110,16 +110,11 @@ async def test_worker_stays_registered_until_it_is_refused_or_its_lease_ends(api
                 return True
         return False
 
-    now = 0
-    monkeypatch.setattr("rpcnet._worker.monotonic", lambda: now)
     monkeypatch.setattr(rpcnet.Worker, "_register", register)
     overloaded = rpcnet.RpcError(rpcnet.ErrorKind.OVERLOADED, rpcnet.Executed.NO, "")
     async with rpcnet.Worker("leased", targets["unix"], serving(api, shout)) as worker:
-        assert await is_ready_after(0.3, overloaded, overloaded)
-        now = 1
-        assert not await is_ready_after(overloaded)
-        assert await is_ready_after(0.3)
-        assert not await is_ready_after(rpcnet.ApplicationError("refused"))
+        assert not await is_ready_after(overloaded, overloaded)
+        assert await is_ready_after(None)
 
 
 async def test_lease_of_a_day_lasts_as_long_as_its_connection(api, targets, director, monkeypatch):
