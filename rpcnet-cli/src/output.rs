@@ -46,7 +46,7 @@ pub(crate) fn print_line(text: &str) -> io::Result<()> {
     write_line(io::stdout(), text)
 }
 
-/// Prints one of a stream of results to stdout. Fails with [`ReaderGone`] if nobody reads them any more.
+/// Prints one of a stream of results to stdout. Fails with [`ReaderGone`] if the reader has closed the pipe.
 pub(crate) fn print_item(text: &str) -> Result<(), Box<dyn Error>> {
     match writeln!(io::stdout(), "{text}") {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(ReaderGone.into()),

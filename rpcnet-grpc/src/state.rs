@@ -74,7 +74,7 @@ pub(crate) struct State {
     /// The requests that wait for data inside another HTTP server.
     pub(crate) awaited: Arc<Awaited>,
     pub(crate) compression: CompressionRegistry,
-    /// The same codings, with the statuses of gRPC and gRPC-Web.
+    /// The codings for gRPC and gRPC-Web, whose failures have other statuses than in Connect.
     pub(crate) grpc_compression: CompressionRegistry,
     /// The protocol limits the metadata of calls to a remote server.
     pub(crate) metadata_bytes_max: usize,

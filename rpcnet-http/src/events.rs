@@ -89,7 +89,7 @@ async fn pump<C>(
     sender: mpsc::Sender<Bytes>,
 ) -> Result<(), Problem> {
     loop {
-        // Nobody reads the last event if the body is gone.
+        // If the body is gone, the last event has no reader.
         let Ok(room) = sender.reserve().await else { return Err(Problem::stopped(Executed::Yes)) };
         let mut batch = String::new();
         let mut next = timeout(HEARTBEAT, items.next()).await.ok();

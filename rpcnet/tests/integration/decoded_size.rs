@@ -58,7 +58,7 @@ fn lists() -> Vec<Vec<u8>> {
     vec![Vec::new(); 200_000]
 }
 
-/// Makes calls that together need many times the budget. Those that do not fit must wait, and then succeed. Meanwhile, a
+/// Makes calls that together need many times the budget. Calls that do not fit must wait, and then succeed. Meanwhile, a
 /// call of another client must succeed.
 async fn check<T, E: std::fmt::Debug>(call: impl AsyncFn(rpcnet::Client) -> Result<T, CallError<E>>) {
     let config = development().with_max_message_size(1 << 20).with_memory_budget(LIMIT_BYTES);
