@@ -5,7 +5,7 @@
 //! timers panic once it has shut down.
 
 pub(crate) use std::time::Instant as SystemInstant;
-use std::{future::pending, io, sync::OnceLock, thread, time::Duration};
+use std::{cell::Cell, future::pending, io, sync::OnceLock, thread, time::Duration};
 
 use futures::FutureExt;
 use parking_lot::Mutex;
@@ -30,6 +30,30 @@ pub(crate) fn is_elsewhere(runtime: &Runtime) -> bool {
         Ok(current) => current.id() != runtime.id(),
         Err(_) => fallback_runtime().is_some(),
     }
+}
+
+thread_local! {
+    /// When the runtime of this thread last read its sockets for [`catch_up`].
+    static CAUGHT_UP_AT: Cell<Option<Instant>> = const { Cell::new(None) };
+}
+
+/// Returns whether the sockets of the current runtime may not have been read for a while. A runtime with one thread
+/// runs only during `block_on`, and polls that future before anything else.
+#[inline]
+pub(crate) fn may_have_paused() -> bool {
+    /// No server can restart within less time.
+    const PAUSE_MIN: Duration = Duration::from_millis(20);
+    tokio::task::try_id().is_none()
+        && Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::CurrentThread)
+        && CAUGHT_UP_AT.get().is_none_or(|at| at.elapsed() >= PAUSE_MIN)
+}
+
+/// Lets a runtime with one thread read its sockets, and then run the tasks that this has woken. Calls that start
+/// together all wait here, so they keep their order.
+pub(crate) async fn catch_up() {
+    yield_now().await;
+    yield_now().await;
+    CAUGHT_UP_AT.set(Some(Instant::now()));
 }
 
 /// Lets another worker run the task that the current one has just woken.

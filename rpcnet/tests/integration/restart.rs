@@ -224,3 +224,23 @@ async fn stream_stays_on_a_byte_stream_of_the_application() {
     let (outcome, count) = tokio::join!(server.shutdown(DRAIN), tokio::time::timeout(DRAIN, numbers));
     assert_eq!((outcome, count.expect("an end")), (ShutdownOutcome::Complete, 30));
 }
+
+#[test]
+fn first_call_of_a_paused_runtime_reaches_a_restarted_server() -> Result<(), Box<dyn std::error::Error>> {
+    let servers = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+    let caller = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let start = |addr: std::net::SocketAddr| {
+        let config = rpcnet::ServerConfig::development().with_bind_addr(addr).build()?;
+        servers.block_on(rpcnet::Server::builder(config).register("echo", async |bytes| Ok(bytes)).start())
+    };
+    let server = start(([127, 0, 0, 1], 0).into())?;
+    let addr = server.local_addr();
+    let client = caller.block_on(rpcnet::Client::connect(addr, rpcnet::ClientConfig::development().build()?))?;
+    caller.block_on(client.call("echo", "before"))?;
+    // The client does not run, so the shutdown takes its whole time.
+    servers.block_on(server.shutdown(std::time::Duration::from_millis(100)));
+    drop(server);
+    let _successor = start(addr)?;
+    assert_eq!(caller.block_on(client.call("echo", "after"))?, "after");
+    Ok(())
+}

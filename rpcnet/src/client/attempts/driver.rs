@@ -21,6 +21,7 @@ use crate::{
     call::{AnyCall, AnyRequest, Response, StreamingCall, UnaryCall},
     channel::{Halves, Pending},
     session::Connection,
+    sys::{catch_up, may_have_paused},
 };
 
 /// Makes a unary call on the route that `route` returns.
@@ -36,6 +37,10 @@ pub fn make_call<'a, R: Route + 'a>(
     // The future is built in its place, which saves copying it.
     let place = Box::new_uninit();
     let call = Box::write(place, async move {
+        // A request that is written before the server's close is read would fail as `Executed::Maybe`.
+        if may_have_paused() {
+            catch_up().await;
+        }
         let route = &mut route()?;
         let connection;
         let first = 'first: {
@@ -86,6 +91,9 @@ pub fn start_stream<'a>(
     first: Option<&'a [u8]>,
 ) -> Pending<'a, Halves> {
     Box::pin(async move {
+        if may_have_paused() {
+            catch_up().await;
+        }
         match drive_after(First::Unmade, &mut route, Request::Streaming(call, first)).await {
             Some(Ok(Answer::Stream(halves))) => Ok(*halves),
             Some(Err(error)) => Err(error),

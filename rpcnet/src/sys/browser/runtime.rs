@@ -23,6 +23,16 @@ pub(crate) fn is_elsewhere(_: &Runtime) -> bool {
     false
 }
 
+/// Returns `false`: the event loop always runs.
+pub(crate) fn may_have_paused() -> bool {
+    false
+}
+
+/// Does nothing, for the same reason.
+pub(crate) fn catch_up() -> impl Future<Output = ()> {
+    std::future::ready(())
+}
+
 /// Does nothing: there is one thread.
 pub(crate) fn release_woken_task() {}
 
