@@ -186,10 +186,7 @@ impl<'a> ClusterRoute<'a> {
         let tried = self.state.tried();
         if tried.keys().len() >= self.attempts_max() as usize || self.availability(tried) != Availability::Available {
             self.state.reset_skipped();
-            match self.call {
-                AnyCall::Unary(call) => call.wait_for_memory(),
-                AnyCall::Streaming(call) => call.wait_for_memory(),
-            }
+            self.call.wait_for_memory();
         }
     }
 

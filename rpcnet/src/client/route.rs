@@ -110,7 +110,7 @@ impl<'a> ServerRoute<'a> {
             }
             AnyCall::Unary(call) if connection.can_wait_after(error) => {
                 self.keep_owner(connection);
-                call.wait_for_memory();
+                AnyCall::Unary(call).wait_for_memory();
             }
             AnyCall::Unary(_) => return false,
         }

@@ -38,6 +38,14 @@ impl<'a> AnyCall<'a> {
         }
     }
 
+    /// Makes the further attempts wait at a server whose budget is full.
+    pub fn wait_for_memory(self) {
+        match self {
+            Self::Unary(call) => call.waits_for_memory.set(),
+            Self::Streaming(call) => call.waits_for_memory.set(),
+        }
+    }
+
     /// Returns whether the call can be sent again although its handler may have run.
     #[inline]
     pub fn is_repeatable(self) -> bool {

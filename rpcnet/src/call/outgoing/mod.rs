@@ -61,9 +61,20 @@ pub struct UnaryCall {
 #[derive(Debug, Default)]
 pub(crate) struct Flag(AtomicBool);
 
+impl Flag {
+    fn set(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
+    #[inline]
+    fn is_set(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
 impl Clone for Flag {
     fn clone(&self) -> Self {
-        Self(AtomicBool::new(self.0.load(Ordering::Relaxed)))
+        Self(AtomicBool::new(self.is_set()))
     }
 }
 
@@ -220,24 +231,19 @@ impl UnaryCall {
         }
     }
 
-    /// Makes the further attempts wait at a server whose budget is full.
-    pub fn wait_for_memory(&self) {
-        self.waits_for_memory.0.store(true, Ordering::Relaxed);
-    }
-
-    /// Returns whether [`UnaryCall::wait_for_memory`] was called.
+    /// Returns whether [`AnyCall::wait_for_memory`] was called.
     #[inline]
     pub(crate) fn waits_for_memory(&self) -> bool {
-        self.waits_for_memory.0.load(Ordering::Relaxed)
+        self.waits_for_memory.is_set()
     }
 
     /// Lets the further attempts pass the requests that wait to be sent, because an earlier attempt may respond meanwhile.
     pub(crate) fn set_late(&self) {
-        self.is_late.0.store(true, Ordering::Relaxed);
+        self.is_late.set();
     }
 
     pub(crate) fn is_late(&self) -> bool {
-        self.is_late.0.load(Ordering::Relaxed)
+        self.is_late.is_set()
     }
 
     /// Returns the id of the method on the wire.
@@ -389,12 +395,7 @@ impl StreamingCall {
 
     /// Returns whether a worker that lacks the memory for the decoded arguments should refuse the call.
     pub fn avoids_full_servers(&self) -> bool {
-        self.keeps_request && !self.waits_for_memory.0.load(Ordering::Relaxed)
-    }
-
-    /// Makes the further attempts wait at a server whose budget is full.
-    pub fn wait_for_memory(&self) {
-        self.waits_for_memory.0.store(true, Ordering::Relaxed);
+        self.keeps_request && !self.waits_for_memory.is_set()
     }
 
     /// Returns whether the call can be sent again although its handler may have run.
