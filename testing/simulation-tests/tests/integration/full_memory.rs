@@ -44,7 +44,7 @@ fn deeply_nested_calls_stall_a_full_server_only_once() {
         let (client, start) = (StoreClient::connect(addr, config).await?, Instant::now());
         let results = join_all((0..20).map(|_| client.put(8, vec![7; 112 << 10].into()))).await;
         assert!(results.iter().any(Result::is_err), "the budget must be too small");
-        assert!(start.elapsed() < Duration::from_secs(10), "{:?}", start.elapsed());
+        assert!(start.elapsed() < Duration::from_secs(4), "{:?}", start.elapsed());
         Ok(())
     });
 }

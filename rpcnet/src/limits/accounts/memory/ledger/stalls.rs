@@ -137,5 +137,5 @@ pub(super) const RELEASE_CHECKS: u32 = 3;
 const REFUSAL_PART: u32 = 4;
 
 /// A nested request has stalled if no waiter like it was served for the stall timeout divided by this number. A deadlock
-/// then ends well before the default timeout of its calls.
-pub(super) const NESTED_WAIT_PART: u32 = 6;
+/// blocks all uploads to the server, so it must end within their timeouts of a few seconds.
+pub(super) const NESTED_WAIT_PART: u32 = 15;
