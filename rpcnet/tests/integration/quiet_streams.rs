@@ -57,16 +57,18 @@ async fn quiet_subscriptions_add_no_round_trip_to_each_download() -> Result<(), 
     let server = Server::builder(ServerConfig::without_tls().with_simulated_network().build()?);
     let target = link_to(server.service(BoardServer::new(())).start().await?);
     let client = BoardClient::connect(target, ClientConfig::without_tls().with_simulated_network().build()?).await?;
-    for _ in 0..30 {
-        tokio::spawn(client.watch().await?.count());
+    for subscriptions in (5..=100).step_by(5) {
+        for _ in 0..5 {
+            tokio::spawn(client.watch().await?.count());
+        }
+        let mut last = Duration::ZERO;
+        for _ in 0..3 {
+            sleep(Duration::from_secs(2)).await;
+            let start = Instant::now();
+            assert_eq!(client.download().await?.count().await, 16);
+            last = start.elapsed();
+        }
+        assert!(last < ROUND_TRIP * 3 / 2, "{last:?} beside {subscriptions} subscriptions");
     }
-    let mut last = Duration::ZERO;
-    for _ in 0..3 {
-        sleep(Duration::from_secs(2)).await;
-        let start = Instant::now();
-        assert_eq!(client.download().await?.count().await, 16);
-        last = start.elapsed();
-    }
-    assert!(last < ROUND_TRIP * 3 / 2, "{last:?}");
     Ok(())
 }

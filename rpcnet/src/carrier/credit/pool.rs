@@ -26,13 +26,8 @@ impl WindowPool {
     }
 
     /// Returns whether half of the pool is free, so that no stream must return its credit for another one.
-    pub(super) fn is_plentiful(&self) -> bool {
+    pub(crate) fn is_plentiful(&self) -> bool {
         self.used.load(Ordering::Relaxed) < self.capacity / 2
-    }
-
-    /// Returns whether so little is free that a new stream could not get a useful window.
-    pub(crate) fn is_used_up(&self) -> bool {
-        self.capacity.saturating_sub(self.used.load(Ordering::Relaxed)) < self.capacity / USED_UP_PART
     }
 }
 
@@ -71,9 +66,6 @@ impl Drop for PooledWindow {
 }
 
 const POOLED_EIGHTHS: usize = 5;
-
-/// The pool is used up when less than its capacity divided by this number is free.
-const USED_UP_PART: usize = 16;
 
 /// One stream may take the free part of the pool divided by this number.
 const STREAM_PART: usize = 8;

@@ -120,7 +120,7 @@ impl Receiver {
         self.0.lock().report(is_awaited, Need::Met);
     }
 
-    /// Asks the other streams for their unused credit, because this one gets no window.
+    /// Asks the other streams for their unused credit, because this one gets a narrow window.
     pub(crate) fn ask_for_credit(&self) {
         self.0.lock().report(false, Need::Denied);
     }

@@ -76,10 +76,9 @@ impl Credit {
     pub(super) fn of_responses(&self, stream: u64, share: Option<&Arc<dyn ClientMemory>>) -> (CreditReceiver, Flow) {
         let memory = self.pool.window(share.map(|share| Arc::clone(share).reserve_window()));
         let mut receiver = CreditReceiver::new(&self.grants, (stream, 0), memory, self.windows, self.path.min_rtt());
-        if self.pool.is_used_up() {
+        receiver.open();
+        if receiver.window() < self.windows.stream as usize && !self.pool.is_plentiful() {
             receiver.ask_for_credit();
-        } else {
-            receiver.open();
         }
         let flow = Flow::Credit(u32::try_from(receiver.window()).unwrap_or(u32::MAX));
         (receiver, flow)
