@@ -35,7 +35,7 @@ impl fmt::Display for Miss {
 pub enum MissKind {
     /// The most memory of a server, as a multiple of its budget.
     Memory,
-    /// The slowest round of the light client, as a multiple of its round alone.
+    /// The slowest round of the light client, or a transfer, as a multiple of its time alone.
     Slowdown,
     /// The failed calls beyond the reference's, as a percentage of all calls.
     FailedCalls,
@@ -45,11 +45,20 @@ pub enum MissKind {
     ExpiredCalls,
     /// The number of calls that other workers serve after a worker has recovered.
     DivertedCalls,
+    /// The seconds until the last nested call ends at a full budget.
+    Stall,
 }
 
 impl MissKind {
-    const ALL: [Self; 6] =
-        [Self::Memory, Self::Slowdown, Self::FailedCalls, Self::Lag, Self::ExpiredCalls, Self::DivertedCalls];
+    const ALL: [Self; 7] = [
+        Self::Memory,
+        Self::Slowdown,
+        Self::FailedCalls,
+        Self::Lag,
+        Self::ExpiredCalls,
+        Self::DivertedCalls,
+        Self::Stall,
+    ];
 
     fn name(self) -> &'static str {
         match self {
@@ -59,6 +68,7 @@ impl MissKind {
             Self::Lag => "lag",
             Self::ExpiredCalls => "expired-calls",
             Self::DivertedCalls => "diverted-calls",
+            Self::Stall => "stall",
         }
     }
 }
@@ -70,10 +80,11 @@ pub enum Scenario {
     Endurance,
     Heavy,
     Ordinary,
+    Transfers,
 }
 
 impl Scenario {
-    const ALL: [Self; 4] = [Self::BrokenMethod, Self::Endurance, Self::Heavy, Self::Ordinary];
+    const ALL: [Self; 5] = [Self::BrokenMethod, Self::Endurance, Self::Heavy, Self::Ordinary, Self::Transfers];
 
     fn name(self) -> &'static str {
         match self {
@@ -81,6 +92,7 @@ impl Scenario {
             Self::Endurance => "endurance",
             Self::Heavy => "heavy",
             Self::Ordinary => "ordinary",
+            Self::Transfers => "transfers",
         }
     }
 }

@@ -2,11 +2,14 @@
 //!
 //! A seed determines a [`Plan`]: an application and one passing disturbance. The plan runs twice, with the default
 //! settings and with a reference that has no such mechanisms.
+//!
+//! The plans of [`transfers`] check the time of large messages.
 
 mod callers;
 mod plan;
 mod service;
 mod simulation;
+pub mod transfers;
 
 use std::{fmt, time::Duration};
 

@@ -1,4 +1,4 @@
-//! Runs the scenarios `ordinary` and `heavy`, and lets a seed miss only the bounds that `known-misses.txt` lists.
+//! Runs `ordinary`, `transfers` and `heavy`, and lets a seed miss only the bounds that `known-misses.txt` lists.
 
 use std::{env, fs};
 
@@ -14,6 +14,11 @@ fn no_mechanism_hurts_an_ordinary_application() {
 }
 
 #[test]
+fn no_mechanism_hurts_transfers_beside_subscriptions_or_nested_calls() {
+    check(Scenario::Transfers, &seeds_or(0..4), run_transfers);
+}
+
+#[test]
 fn heavy_honest_traffic_only_waits() {
     check(Scenario::Heavy, &seeds_or(HEAVY_SEEDS), run_heavy);
 }
@@ -22,6 +27,7 @@ fn heavy_honest_traffic_only_waits() {
 #[ignore = "takes minutes; `.ci/release ordinary` runs it"]
 fn known_misses_of_ordinary_get_no_worse() {
     check_listed_seeds(Scenario::Ordinary, run_ordinary);
+    check_listed_seeds(Scenario::Transfers, run_transfers);
 }
 
 #[test]
@@ -74,6 +80,14 @@ fn run_ordinary(seed: u64) -> Findings {
         comparison.failures().for_each(|failure| println!("seed {seed}, {failure}"));
     }
     comparison.findings()
+}
+
+#[expect(clippy::print_stdout, reason = "`--nocapture` shows the plan of each seed")]
+fn run_transfers(seed: u64) -> Findings {
+    let plan = ordinary::transfers::Plan::new(seed);
+    let findings = plan.run();
+    println!("{plan:?}: {findings:?}");
+    findings
 }
 
 fn list() -> Vec<Entry> {
