@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use rpcnet::{AnyChannel, ServerBuilder, prelude::*, stream};
 use rpcnet_cluster::TestCluster;
+use simulation_tests::seeds_or;
 use tokio::time::sleep;
 
 #[rpcnet::service]
@@ -24,6 +26,12 @@ const TOKENS: u32 = 5;
 const SLOTS: u32 = 4;
 const TIMEOUT: Duration = Duration::from_secs(1);
 const DURATION: Duration = Duration::from_secs(15);
+
+/// The smallest share of the capacity, or of a lower load, that must succeed.
+const SHARE_MIN: f64 = 0.7;
+
+const QUEUES: [Queue; 3] = [Queue::Client, Queue::Server, Queue::Cluster];
+const SHAPES: [Shape; 2] = [Shape::Unary, Shape::Stream];
 
 /// The place in which the calls wait.
 #[derive(Clone, Copy, Debug)]
@@ -60,10 +68,10 @@ async fn offer(client: &ModelClient<AnyChannel>, shape: Shape, work: Duration, l
     successes as f64 / (capacity * load.min(1.0))
 }
 
-fn share_of_capacity(queue: Queue, shape: Shape, work: Duration, load: f64) -> f64 {
+fn share_of_capacity(seed: u64, queue: Queue, shape: Shape, work: Duration, load: f64) -> f64 {
     let model = |server: ServerBuilder| server.service(ModelServer::new(())).slots(SLOTS as usize, ["Model"]);
     let (result, received) = std::sync::mpsc::channel();
-    TestCluster::builder().with_seed(1).with_workers(1, model).run(async move |cluster| {
+    TestCluster::builder().with_seed(seed).with_workers(1, model).run(async move |cluster| {
         let node = cluster.node();
         let local = model(Server::builder(node.server_config().with_bind_addr("0.0.0.0:0").build()?)).start().await?;
         let channel = match queue {
@@ -82,13 +90,13 @@ fn share_of_capacity(queue: Queue, shape: Shape, work: Duration, load: f64) -> f
 #[expect(clippy::print_stdout, reason = "`--nocapture` shows the figure of each cell")]
 fn check(works: &[f64], loads: &[f64]) {
     let mut misses = Vec::new();
-    for queue in [Queue::Client, Queue::Server, Queue::Cluster] {
-        for shape in [Shape::Unary, Shape::Stream] {
+    for queue in QUEUES {
+        for shape in SHAPES {
             for (&work, &load) in works.iter().flat_map(|work| loads.iter().map(move |load| (work, load))) {
-                let share = share_of_capacity(queue, shape, TIMEOUT.mul_f64(work), load);
+                let share = share_of_capacity(1, queue, shape, TIMEOUT.mul_f64(work), load);
                 let cell = format!("{queue:?}, {shape:?}, work {work}, load {load}: {share:.2}");
                 println!("{cell}");
-                misses.extend((share < 0.7).then_some(cell));
+                misses.extend((share < SHARE_MIN).then_some(cell));
             }
         }
     }
@@ -98,6 +106,21 @@ fn check(works: &[f64], loads: &[f64]) {
 #[test]
 fn slots_keep_their_capacity_for_slow_calls_and_streams() {
     check(&[0.8], &[1.2]);
+}
+
+#[test]
+fn slots_keep_their_capacity_for_random_slow_work() {
+    for seed in seeds_or(0..4) {
+        let random = &mut StdRng::seed_from_u64(seed);
+        // Six consecutive seeds cover all pairs.
+        let (queue, shape) = (QUEUES[(seed % 3) as usize], SHAPES[(seed % 2) as usize]);
+        let (work, load): (f64, f64) = (random.random_range(0.6..0.9), random.random_range(1.05..2.0));
+        let share = share_of_capacity(seed, queue, shape, TIMEOUT.mul_f64(work), load);
+        assert!(
+            share >= SHARE_MIN,
+            "SIMULATION_SEED={seed}: {queue:?}, {shape:?}, work {work:.2}, load {load:.2}: {share:.2}"
+        );
+    }
 }
 
 #[test]
