@@ -164,6 +164,11 @@ impl<'a> ClusterRoute<'a> {
         self.channel.availability_in(&self.group.snapshot(), self.version_id, tried)
     }
 
+    /// Returns whether more than one worker could take the call.
+    fn has_choice(&self) -> bool {
+        self.channel.owned_key().is_none() && self.group.snapshot().workers().len() > 1
+    }
+
     /// Records that the call has not reached a handler of this worker.
     pub(super) fn on_refused(&mut self, picked: &Picked, reason: RpcError) {
         match reason.kind() {
@@ -263,6 +268,9 @@ impl<'a> Route for ClusterRoute<'a> {
 
     #[inline]
     fn begin(&mut self, attempt: &mut Attempt<'a>) -> Timing {
+        if matches!(self.call, AnyCall::Streaming(_)) && !self.has_choice() {
+            self.call.wait_for_memory();
+        }
         let tracker = &mut attempt.tracker;
         self.call.timeline().sent();
         tracker.begin(self.state.begin(&tracker.picked.worker), self.now, self.call);
