@@ -54,6 +54,11 @@ impl Estimate {
         self.0.lock().map(|known| known.mean)
     }
 
+    /// Returns the mean, unless all calls were stopped.
+    fn mean_of_returning(&self) -> Option<Duration> {
+        self.0.lock().filter(|known| known.has_returned).map(|known| known.mean)
+    }
+
     /// Returns a duration that few calls exceed. The eighth allows for the server's earlier deadline.
     pub(crate) fn upper(&self) -> Duration {
         self.0.lock().map_or(Duration::ZERO, |Smoothed { mean, deviation, .. }| mean + (4 * deviation).max(mean / 8))
@@ -87,7 +92,9 @@ impl Stopwatch {
 impl Drop for Stopwatch {
     fn drop(&mut self) {
         if let Some(feedback) = &self.feedback {
-            feedback.on_stopped(self.started_at, self.estimate.as_deref().and_then(Estimate::mean));
+            // A stream that never returns is meant to end by its timeout.
+            let usually = if feedback.is_of_stream { Estimate::mean_of_returning } else { Estimate::mean };
+            feedback.on_stopped(self.started_at, self.estimate.as_deref().and_then(usually));
         }
         if let Some(estimate) = &self.estimate {
             estimate.record_stopped(self.started_at.elapsed());

@@ -18,6 +18,10 @@ trait Model {
     async fn tokens(&self, work: Duration) -> impl Stream<Item = ()> {
         stream::iter(0..TOKENS).then(move |_| sleep(work / TOKENS))
     }
+
+    async fn watch(&self) -> impl Stream<Item = ()> {
+        stream::iter([()]).chain(stream::pending())
+    }
 }
 
 impl Model for () {}
@@ -45,6 +49,8 @@ enum Queue {
 enum Shape {
     Unary,
     Stream,
+    /// A stream that only its timeout ends. It succeeds with its first item.
+    Watch,
 }
 
 /// Offers a multiple of the capacity. Returns the successes, as a part of the calls that fit.
@@ -59,6 +65,10 @@ async fn offer(client: &ModelClient<AnyChannel>, shape: Shape, work: Duration, l
                 Shape::Unary => client.answer(work).await.is_ok(),
                 Shape::Stream => match client.tokens(work).await {
                     Ok(tokens) => tokens.all(async |token| token.is_ok()).await,
+                    Err(_) => false,
+                },
+                Shape::Watch => match client.watch().await {
+                    Ok(items) => items.count().await > 1,
                     Err(_) => false,
                 },
             }
@@ -106,6 +116,13 @@ fn check(works: &[f64], loads: &[f64]) {
 #[test]
 fn slots_keep_their_capacity_for_slow_calls_and_streams() {
     check(&[0.8], &[1.2]);
+}
+
+#[test]
+fn streams_that_end_by_their_timeout_all_get_a_turn() {
+    for queue in QUEUES {
+        assert_eq!(share_of_capacity(1, queue, Shape::Watch, TIMEOUT, 1.5), 1.5, "{queue:?}");
+    }
 }
 
 #[test]
