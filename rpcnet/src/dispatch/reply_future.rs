@@ -302,7 +302,7 @@ impl ReplyFuture {
         };
         if let Some(feedback) = feedback.cloned() {
             let feedback = if self.route.kind == MethodKind::Unary { feedback } else { feedback.of_stream() };
-            feedback.on_stopped(polls.first_at, self.route.duration.mean());
+            feedback.on_stopped(polls.first_at, self.route.duration.current());
         }
     }
 

@@ -11,12 +11,13 @@ use crate::sys::Instant;
 #[derive(Debug, Default)]
 pub(crate) struct Estimate(Mutex<Option<Smoothed>>);
 
+/// The values of an [`Estimate`].
 #[derive(Clone, Copy, Debug)]
-struct Smoothed {
-    mean: Duration,
+pub(crate) struct Smoothed {
+    pub(super) mean: Duration,
     deviation: Duration,
     /// Whether any handler has returned. The first one replaces an estimate from stopped calls.
-    has_returned: bool,
+    pub(super) has_returned: bool,
 }
 
 impl Estimate {
@@ -54,9 +55,9 @@ impl Estimate {
         self.0.lock().map(|known| known.mean)
     }
 
-    /// Returns the mean, unless all calls were stopped.
-    fn mean_of_returning(&self) -> Option<Duration> {
-        self.0.lock().filter(|known| known.has_returned).map(|known| known.mean)
+    /// Returns the current values, or `None` until a call was recorded.
+    pub(crate) fn current(&self) -> Option<Smoothed> {
+        *self.0.lock()
     }
 
     /// Returns a duration that few calls exceed. The eighth allows for the server's earlier deadline.
@@ -92,9 +93,7 @@ impl Stopwatch {
 impl Drop for Stopwatch {
     fn drop(&mut self) {
         if let Some(feedback) = &self.feedback {
-            // A stream that never returns is meant to end by its timeout.
-            let usually = if feedback.is_of_stream { Estimate::mean_of_returning } else { Estimate::mean };
-            feedback.on_stopped(self.started_at, self.estimate.as_deref().and_then(usually));
+            feedback.on_stopped(self.started_at, self.estimate.as_deref().and_then(Estimate::current));
         }
         if let Some(estimate) = &self.estimate {
             estimate.record_stopped(self.started_at.elapsed());

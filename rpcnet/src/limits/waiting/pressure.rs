@@ -4,6 +4,7 @@ use std::{mem, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 
+use super::estimate::Smoothed;
 use crate::sys::Instant;
 
 /// The way by which a call tells its queue that it was lost after its start.
@@ -20,11 +21,13 @@ impl Feedback {
     /// the calls of its method `usually` do.
     ///
     /// A stopped call makes room at once. So if all calls start too late, none is left to be lost while it waits.
-    pub(crate) fn on_stopped(&self, started_at: Instant, usually: Option<Duration>) {
+    pub(crate) fn on_stopped(&self, started_at: Instant, usually: Option<Smoothed>) {
         let now = Instant::now();
         let (waited, age) = (started_at.saturating_duration_since(self.since), now - self.since);
-        let is_wanted = !self.is_of_stream || has_expired(now, age, self.ends_by);
-        if is_wanted && now - started_at < waited.max(usually.unwrap_or_default()) {
+        // The streams of a method that never returns are meant to end by their timeout.
+        let can_complete = usually.is_some_and(|usually| usually.has_returned);
+        let is_wanted = !self.is_of_stream || can_complete && has_expired(now, age, self.ends_by);
+        if is_wanted && now - started_at < usually.map_or(waited, |usually| waited.max(usually.mean)) {
             self.pressure.lock().on_loss(now, age, self.ends_by, true);
         }
     }

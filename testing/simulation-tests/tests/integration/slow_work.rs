@@ -1,4 +1,6 @@
-//! Slots keep their capacity, whatever part of its timeout a call or a stream needs.
+//! Slots keep their capacity for calls and streams that need up to 80% of their timeout.
+//!
+//! Beyond that, often no waiting call can still finish. One of them starts anyway, because an estimate must not fail it.
 
 use std::time::Duration;
 
@@ -131,7 +133,7 @@ fn slots_keep_their_capacity_for_random_slow_work() {
         let random = &mut StdRng::seed_from_u64(seed);
         // Six consecutive seeds cover all pairs.
         let (queue, shape) = (QUEUES[(seed % 3) as usize], SHAPES[(seed % 2) as usize]);
-        let (work, load): (f64, f64) = (random.random_range(0.6..0.9), random.random_range(1.05..2.0));
+        let (work, load): (f64, f64) = (random.random_range(0.6..0.8), random.random_range(1.05..2.0));
         let share = share_of_capacity(seed, queue, shape, TIMEOUT.mul_f64(work), load);
         assert!(
             share >= SHARE_MIN,
@@ -143,5 +145,5 @@ fn slots_keep_their_capacity_for_random_slow_work() {
 #[test]
 #[ignore = "takes a minute; `.ci/release capacity` runs it"]
 fn slots_keep_their_capacity_on_all_routes_at_all_loads() {
-    check(&[0.1, 0.3, 0.6, 0.9], &[0.9, 1.05, 1.3, 3.0]);
+    check(&[0.1, 0.3, 0.6, 0.8], &[0.9, 1.05, 1.3, 3.0]);
 }

@@ -239,7 +239,7 @@ impl Drop for Lease {
             LeaseProgress::Unsent => state.borrower.release(),
             LeaseProgress::Sent(at) => {
                 let duration = state.durations.entry(self.method_id).or_default();
-                stopped = Some((at, duration.mean()));
+                stopped = Some((at, duration.current()));
                 duration.record_stopped(at.elapsed());
                 state.borrower.abandon();
             }
