@@ -1,17 +1,29 @@
 //! Lets the response of a director's worker wait until the director has memory for it.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering},
+};
 
 use tokio::sync::SetOnce;
 
 use crate::wire::Pacing;
 
 /// The part of a call in a chain of directors.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(crate) struct Forwarding {
     pub(crate) caller: Pacing,
     /// Whether this server knows that it forwards the call. Only then does it accept an [`Announcement`].
     pub(crate) has_workers: bool,
+    pub(crate) named_worker: Option<Box<NamedWorker>>,
+}
+
+/// The worker that another director has chosen for a call, and the caller for which that director acts.
+#[derive(Debug)]
+pub(crate) struct NamedWorker {
+    pub(crate) name: Arc<str>,
+    pub(crate) user: Option<Arc<str>>,
+    pub(crate) is_own_call: bool,
 }
 
 /// A large response that a worker holds back.

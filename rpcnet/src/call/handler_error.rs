@@ -186,6 +186,17 @@ impl<E: Into<Box<dyn Error + Send + Sync>>> From<E> for HandlerError {
     }
 }
 
+/// Converts the error to an [application error](RpcError::application), such as for the function of `forward_with`.
+impl From<HandlerError> for RpcError {
+    fn from(error: HandlerError) -> Self {
+        let mut body = Vec::new();
+        match crate::wire::encode(&error, &mut body) {
+            Ok(()) => Self::application(body).with_class(error.class),
+            Err(failure) => failure,
+        }
+    }
+}
+
 impl ClassifiedError for HandlerError {
     fn class(&self) -> ErrorClass {
         self.class

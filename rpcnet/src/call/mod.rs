@@ -101,7 +101,7 @@ pub use timeline::{Phase, Timeline};
 pub use user::User;
 pub use visits::{FAR_APART, Fate, PastVisit, Visits};
 
-pub(crate) use announcement::Forwarding;
+pub(crate) use announcement::{Forwarding, NamedWorker};
 pub(crate) use budget::{
     BATCH_BYTES, BUDGET_STEP_BYTES, Backlog, ByteBudget, Demand, Reader, ResponseBudget, Room, WindowMemory,
 };
@@ -137,7 +137,7 @@ pub(crate) use retry::resumes;
 pub(crate) use schema::CalledSchema;
 pub(crate) use sent_error::Replaced;
 pub(crate) use service::{
-    SendItems, WorkerOutlook, Workers, intercept, response_frames,
+    SendItems, Workers, intercept, response_frames,
     supertraits::{Inheritance, Provide},
 };
 pub(crate) use signature::{ArgumentsOf, EncodeItem, RequestOf, RequestTypes, WireOutcome};

@@ -101,7 +101,12 @@ impl PeerIdentity {
     /// Returns whether one of the names matches `pattern`: a DNS name, a URI, or all URIs below a path, such as
     /// `spiffe://prod/*`. DNS names have no wildcards.
     pub fn has_name(&self, pattern: &str) -> bool {
-        self.names().any(|name| match pattern.strip_suffix('*') {
+        self.find_name(pattern).is_some()
+    }
+
+    /// Returns the first name that matches `pattern`.
+    pub(crate) fn find_name(&self, pattern: &str) -> Option<&str> {
+        self.names().find(|&name| match pattern.strip_suffix('*') {
             Some(parent) if parent.ends_with('/') => name.len() > parent.len() && name.starts_with(parent),
             _ if is_uri(pattern) => name == pattern,
             _ => name.eq_ignore_ascii_case(pattern),

@@ -52,6 +52,8 @@ impl Cause {
             ErrorKind::UnknownMethod => Self::MissingMethod,
             ErrorKind::Serialization => Self::Undecodable,
             ErrorKind::Overloaded => Self::Busy,
+            // Another director may have the worker.
+            ErrorKind::NoWorker if error.is_behind_director() => Self::Busy,
             ErrorKind::Application if error.class() == Some(ErrorClass::Unavailable) => Self::Busy,
             ErrorKind::ResourceExhausted | ErrorKind::NoWorker => Self::NotNow,
             ErrorKind::Unauthenticated if error.executed() == Executed::Yes => Self::LoginEnded,

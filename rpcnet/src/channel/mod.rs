@@ -33,6 +33,7 @@ mod remote_caller;
 mod responses;
 mod resume;
 pub mod returned;
+mod routing;
 mod settings;
 mod sink;
 mod streaming;

@@ -60,6 +60,8 @@ pub struct Properties {
     pub(crate) server: Option<Arc<dyn Any + Send + Sync>>,
     /// The interceptors around streaming calls. Unary calls pass them in [`RawChannel::unary`].
     pub(crate) interceptors: InterceptorChain,
+    /// The patterns for the certificates of other directors, which may name a worker of the channel.
+    pub(crate) directors: Arc<[String]>,
 }
 
 impl Properties {
@@ -74,6 +76,7 @@ impl Properties {
             server_port: None,
             server: None,
             interceptors,
+            directors: Arc::default(),
         }
     }
 
@@ -82,6 +85,12 @@ impl Properties {
         let settings = config.settings();
         let limits = ResponseLimits { message_bytes_max: settings.message_bytes_max, depth_max: settings.depth_max };
         Self { timeout: settings.timeout, ..Self::new(limits) }
+    }
+
+    /// Lets the directors with these certificates name a worker of the channel.
+    #[must_use]
+    pub fn with_directors(self, directors: Arc<[String]>) -> Self {
+        Self { directors, ..self }
     }
 
     #[inline]

@@ -16,6 +16,7 @@ use futures::future::{BoxFuture, OptionFuture};
 use super::{
     AnyChannel, Availability, RawChannel, RawResponseStream,
     responses::{Active, PolledItem},
+    routing::{Interruption, Routing, stranded},
     streaming::prepared_server_streaming,
 };
 use crate::{
@@ -159,8 +160,10 @@ pub(super) struct Resumer {
     started_at: Instant,
     progress: StreamProgress,
     step: Step,
-    /// Whether a director makes the calls for a client, which can resume the stream elsewhere.
-    is_forwarded: bool,
+    /// `None` unless a director makes the calls for a client, which can resume the stream elsewhere.
+    routing: Option<Routing>,
+    /// `None` while a forwarded stream has a worker.
+    interruption: Option<Box<Interruption>>,
     /// The server whose handler has started the stream.
     own_server: Option<Arc<Lifecycle>>,
 }
@@ -194,13 +197,24 @@ impl Resumer {
             started_at: Instant::now(),
             progress: StreamProgress::NoItem,
             step: Step::Reading,
-            is_forwarded: false,
+            routing: None,
+            interruption: None,
             own_server: Context::current().and_then(|context| context.server()),
         }
     }
 
-    pub(super) fn with_forwarding(self, is_forwarded: bool) -> Self {
-        Self { is_forwarded, ..self }
+    pub(super) fn with_routing(self, routing: Routing) -> Self {
+        Self { routing: Some(routing), ..self }
+    }
+
+    /// Chooses the channel for the next call of a forwarded stream.
+    fn route(&mut self, request: &[u8]) -> Result<(), RpcError> {
+        let Some(routing) = &self.routing else { return Ok(()) };
+        let routed = (routing.route)(request).map(|channel| self.channel = channel);
+        let since = self.interruption.as_ref().map_or_else(Instant::now, |earlier| earlier.since);
+        let (own, all, call) = (self.channel.clone(), routing.workers.clone(), self.call.clone());
+        self.interruption = Some(Box::new(Interruption { since, own, all, call }));
+        routed
     }
 
     /// Makes the next call after `error`, or returns the error with which the stream ends. Without a `position`, it
@@ -213,7 +227,7 @@ impl Resumer {
     ) -> Result<(), RpcError> {
         let error = error.with_executed(Executed::Yes);
         // A director must not take the slot back from the next director of its client.
-        let position = position.filter(|_| !(self.is_forwarded && error.is_superseded()));
+        let position = position.filter(|_| !(self.routing.is_some() && error.is_superseded()));
         let is_open = || self.channel.availability(&self.call) != Availability::Never;
         let Some(request) = next_request(position).filter(|_| is_open()) else {
             return Err(error);
@@ -233,6 +247,7 @@ impl Resumer {
     fn start(&mut self, stream: &mut RawResponseStream, request: Vec<u8>, pause: Duration) {
         let after_pause = Instant::now() + pause;
         let call_at = self.call.deadline.map_or(after_pause, |deadline| deadline.min(after_pause));
+        let routed = self.route(&request);
         let channel = self.channel.clone();
         let method = self.method.clone();
         let first_call = self.call.clone();
@@ -240,6 +255,7 @@ impl Resumer {
             if !pause.is_zero() {
                 sleep_until(call_at).await;
             }
+            routed?;
             let prepare = |call: &mut StreamingCall| {
                 // Interceptors may have replaced the metadata.
                 call.owner.add_to(&mut call.metadata)?;
@@ -247,6 +263,14 @@ impl Resumer {
                 Ok(())
             };
             prepared_server_streaming(&channel, method, first_call.again(), request, prepare).await
+        };
+        let stranded = OptionFuture::from(self.interruption.clone().map(|interruption| interruption.until_stranded()));
+        let start = async move {
+            tokio::select! {
+                biased;
+                started = start => started,
+                Some(error) = stranded => Err(error),
+            }
         };
         self.step = Step::Starting(Box::pin(start), stream.active.take().map(Box::new));
     }
@@ -315,6 +339,7 @@ impl Resumer {
                 match (ready!(start.as_mut().poll(cx)), paused.take()) {
                     (Ok(next), _) => {
                         *stream = next;
+                        self.interruption = None;
                         self.step = Step::Reading;
                         self.started_at = Instant::now();
                         self.progress = StreamProgress::NoItem;
@@ -322,7 +347,11 @@ impl Resumer {
                     }
                     (Err(error), Some(paused)) if !error.is_abandoned() => {
                         stream.active = Some(*paused);
+                        self.interruption = None;
                         self.watch(stream, MOVE_AGAIN_AFTER);
+                    }
+                    (Err(_), _) if self.interruption.as_ref().is_some_and(|it| it.has_stranded()) => {
+                        self.resume(stream, stranded(), None)?;
                     }
                     (Err(error), _) => {
                         // A call that has not started in time is repeated, until the deadline of the stream.

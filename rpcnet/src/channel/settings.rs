@@ -29,7 +29,11 @@ pub(super) struct CallSettings {
 /// The caller of a call that a director forwards.
 #[derive(Clone, Debug)]
 pub(super) struct Forwarding {
+    /// Whether the caller is another director, whose own call becomes this director's own.
+    pub(super) is_own_call: bool,
     pub(super) user: Option<Arc<str>>,
+    /// The worker that another director has named.
+    pub(super) worker: Option<Arc<str>>,
     /// The queue of its requests, if the call has a stream of them.
     pub(super) requests: Option<Arc<MessageQueue>>,
 }
@@ -50,7 +54,8 @@ impl CallSettings {
         let timeout = timeout.unwrap_or_else(|| channel.properties().default_timeout());
         let mut call = UnaryCall::new(callee, timeout, self.metadata.clone());
         if let Some(forwarding) = &self.forwarding {
-            call.is_forwarded = true;
+            call.is_forwarded = !forwarding.is_own_call;
+            call.named_worker.clone_from(&forwarding.worker);
             call.forwarded_user.clone_from(&forwarding.user);
             call.paced_by = Context::pacing_responses();
         }
@@ -85,7 +90,8 @@ impl CallSettings {
         let mut call = StreamingCall::new(callee, self.timeout, properties.default_timeout(), self.metadata.clone());
         call.response_metadata.clone_from(&self.response_metadata);
         if let Some(forwarding) = &self.forwarding {
-            call.is_forwarded = true;
+            call.is_forwarded = !forwarding.is_own_call;
+            call.named_worker.clone_from(&forwarding.worker);
             call.forwarded_user.clone_from(&forwarding.user);
             call.forwarded_requests.clone_from(&forwarding.requests);
             call.pacing = Context::current().and_then(|forwarded| forwarded.pacing());
@@ -104,7 +110,7 @@ impl CallSettings {
         if self.is_forwarding() {
             *call.owner.ticket.lock() = current_ticket();
         }
-        Resumer::new(channel, call.method().into(), call.clone()).with_forwarding(self.is_forwarding())
+        Resumer::new(channel, call.method().into(), call.clone())
     }
 
     fn is_forwarding(&self) -> bool {

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::{Evidence, Gate, MethodRoute, call_login::CallLogin, router::is_optional_method};
 use crate::{
     Metadata, MethodKind, PeerIdentity,
-    call::{Extensions, Reply},
+    call::{Extensions, NamedWorker, Reply},
     limits::{CallCharge, Claimant, SMALL_MESSAGE_BYTES, Share, out_of_memory},
     wire::{CloseCode, Encoding, Fields, Pacing, Status},
 };
@@ -79,6 +79,7 @@ pub(crate) struct AdmittedCall<'a> {
     pub(super) pacing: Option<Pacing>,
     /// Whether a director or a gateway makes the call for another caller.
     pub(super) is_forwarded: bool,
+    pub(super) named_worker: Option<Box<NamedWorker>>,
     /// Whether the caller would rather use another server than wait for memory.
     pub(crate) has_alternative: bool,
     pub(super) priority: Option<i16>,
@@ -108,7 +109,12 @@ impl Gate {
                 return Err(self.refuse(None, Status::Draining));
             }
         }
-        let Some(route) = self.router.route(method_id) else {
+        let route = self.router.route(method_id);
+        let named_worker = match &fields.worker {
+            Some(name) => Some(self.accept_named_worker(name, route, fields)?),
+            None => None,
+        };
+        let Some(route) = route else {
             return Err(self.refuse_unknown(method_id));
         };
         if !self.is_allowed(route) {
@@ -146,7 +152,7 @@ impl Gate {
             }
         }
         let login = match &self.login {
-            Some(caller) => self.find_login(caller, route, fields.user.as_deref(), evidence, &metadata)?,
+            Some(caller) => self.find_login(caller, route, fields, evidence, &metadata)?,
             None => None,
         };
         if !metadata.is_empty() {
@@ -160,7 +166,8 @@ impl Gate {
             metadata,
             depth: fields.depth,
             pacing: fields.pacing,
-            is_forwarded: fields.forwarded != 0 || fields.user.is_some(),
+            is_forwarded: fields.is_forwarded(),
+            named_worker,
             has_alternative: fields.has_alternative,
             priority,
             encoding: fields.encoding,
@@ -182,7 +189,37 @@ impl Gate {
 
     #[inline]
     fn is_allowed(&self, route: &MethodRoute) -> bool {
-        PeerIdentity::is_allowed(self.origin.identity.as_ref(), route.allowed_peers)
+        match route.allowed_peers {
+            // Workers that have dialed in must not command each other.
+            [] => route.workers.is_none() || self.origin.worker.get().is_none(),
+            patterns => PeerIdentity::is_allowed(self.origin.identity.as_ref(), patterns),
+        }
+    }
+
+    /// Checks a call that must reach the worker `name`, and no handler of this server.
+    #[inline(never)]
+    fn accept_named_worker(
+        &self,
+        name: &Arc<str>,
+        route: Option<&Arc<MethodRoute>>,
+        fields: &Fields,
+    ) -> Result<Box<NamedWorker>, Reply> {
+        let refuse = |status: Status, reason: &'static str| {
+            self.share().inspect(|share| share.log("call for a named worker refused: ", reason));
+            Reply::status(self.refuse(route.map(Arc::as_ref), status).status.of_worker(), reason)
+        };
+        let Some(workers) = route.and_then(|route| route.workers.as_ref()) else {
+            return Err(refuse(Status::UnknownMethod, "the worker's director does not `forward` this service"));
+        };
+        let is_listed = |peer: &PeerIdentity| workers.directors.iter().any(|pattern| peer.has_name(pattern));
+        if !self.origin.identity.as_ref().is_some_and(is_listed) {
+            return Err(refuse(Status::PermissionDenied, "`with_other_directors` does not list the caller"));
+        }
+        Ok(Box::new(NamedWorker {
+            name: Arc::clone(name),
+            user: fields.user.clone(),
+            is_own_call: !fields.is_forwarded(),
+        }))
     }
 
     /// Counts a refusal, and returns its reply. It also counts for `route`, if one is given.
@@ -214,7 +251,10 @@ impl Gate {
     fn deny(&self, route: &MethodRoute) -> Reply {
         if let Some(share) = self.share() {
             let names = self.origin.identity.as_ref().map(|identity| format!("its certificate is for {identity}"));
-            let caller = names.as_deref().unwrap_or("the client has no certificate");
+            let caller = match route.allowed_peers {
+                [] => "a worker that has dialed in needs the `allow` of a forwarded service",
+                _ => names.as_deref().unwrap_or("the client has no certificate"),
+            };
             share.log("call refused: the client may not call ", format_args!("`{}` ({caller})", route.name));
         }
         self.refuse(Some(route), Status::PermissionDenied)

@@ -3,7 +3,10 @@
 //! The hook decides once for a connection. It decides for each call that has credentials of its own, and for each call
 //! of any other entrance. So an entrance that knows nothing about logins is closed.
 
-use std::sync::{Arc, atomic::Ordering};
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -18,7 +21,7 @@ use crate::{
     call::{AUTHORIZATION, HttpRequest, OWNER, Reply},
     dispatch::authentication::{HookError, HookRunner, Login, LoginPolicy, require_id},
     limits::{Refusal, Share},
-    wire::{LoginResult, Status},
+    wire::{Fields, LoginResult, Status},
 };
 
 /// The reason why a method needs no user.
@@ -45,6 +48,8 @@ pub(super) struct CallerLogin {
     share: Arc<Share>,
     /// Whether the caller may name the users of its calls.
     pub(super) is_director: bool,
+    /// Whether the caller marks the calls that it forwards, so that the others are its own.
+    has_forwarding_marks: AtomicBool,
     /// The hook's decision on the caller's connection. It stays empty for other entrances.
     connection: SetOnce<Result<(), Denial>>,
 }
@@ -55,6 +60,7 @@ impl CallerLogin {
         let policy = Arc::clone(host.login_policy.as_ref()?);
         Some(Box::new(Self {
             is_director: policy.is_director(share.identity.as_ref()),
+            has_forwarding_marks: AtomicBool::new(false),
             policy,
             runner: host.hook_runner.clone(),
             share: Arc::clone(share),
@@ -66,6 +72,13 @@ impl CallerLogin {
 impl Gate {
     pub(crate) fn requires_login(&self) -> bool {
         self.login.is_some()
+    }
+
+    /// Records that the caller marks the calls that it forwards.
+    pub(crate) fn expect_forwarding_marks(&self) {
+        if let Some(caller) = &self.login {
+            caller.has_forwarding_marks.store(true, Ordering::Relaxed);
+        }
     }
 
     /// Lets the hook decide on the caller's connection. `cut` is called when the returned login ends.
@@ -119,7 +132,7 @@ impl Gate {
         &self,
         caller: &CallerLogin,
         route: &Arc<MethodRoute>,
-        forwarded_user: Option<&str>,
+        fields: &Fields,
         evidence: Option<&Evidence>,
         metadata: &Metadata,
     ) -> Result<Option<Box<CallLogin>>, Reply> {
@@ -131,10 +144,17 @@ impl Gate {
         let authorization = metadata.get(AUTHORIZATION).cloned();
         let names_owner = route.kind == MethodKind::ServerStreaming;
         let ask = |request| Arc::clone(&caller.policy).decide(self.credentials(request, authorization.clone())).boxed();
-        let hook = match (forwarded_user, evidence, caller.connection.get()) {
-            (Some(id), ..) if !caller.is_director || id.is_empty() => return Err(deny(UNTRUSTED)),
-            (Some(id), ..) => {
-                return Ok(Some(Box::new(CallLogin::Known { user: User::named(id), names_owner: false })));
+        // A call that names a worker has been checked: it comes from another director, which has found its user.
+        let names_worker = fields.worker.is_some();
+        let known = |user| Ok(Some(Box::new(CallLogin::Known { user, names_owner: false })));
+        let is_directors_own =
+            caller.is_director && !fields.is_forwarded() && caller.has_forwarding_marks.load(Ordering::Relaxed);
+        let hook = match (fields.user.as_deref(), evidence, caller.connection.get()) {
+            (Some(id), ..) if !(caller.is_director || names_worker) || id.is_empty() => return Err(deny(UNTRUSTED)),
+            (Some(id), ..) => return known(User::named(id)),
+            (None, ..) if names_worker => return known(User::anonymous()),
+            (None, None, _) if is_directors_own => {
+                Arc::clone(&caller.policy).decide_on_director(self.credentials(None, authorization.clone())).boxed()
             }
             (None, Some(Evidence::User(user)), _) => std::future::ready(require_id(user.clone())).boxed(),
             (None, Some(Evidence::Request(request)), _) => ask(Some(request)),

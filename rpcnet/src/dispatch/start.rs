@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     Context,
-    call::{EncodedCall, Forwarding, Reply, ReusableContext, ticket_in},
+    call::{EncodedCall, Forwarding, NamedWorker, Reply, ReusableContext, ticket_in},
     config::InlineHandlers,
     limits::{Share, SlotUse, StreamCall},
     wire::{Body, LANE_MESSAGE_BYTES_MAX, Pacing, Status, copy_if_small},
@@ -136,18 +136,18 @@ impl<'a> Starter<'a> {
             context.set_forwarded();
         }
         if pacing.is_some() || route.workers.is_some() {
-            self.describe_caller(route, pacing);
+            self.describe_caller(route, pacing, admitted.named_worker);
         }
     }
 
     /// Describes a call's original caller, because a director's connection mixes many callers.
-    fn describe_caller(&self, route: &MethodRoute, pacing: Option<Pacing>) {
+    fn describe_caller(&self, route: &MethodRoute, pacing: Option<Pacing>, named_worker: Option<Box<NamedWorker>>) {
         let Some((context, share)) = self.context.last().zip(self.gate.share()) else { return };
         let caller = pacing.unwrap_or_else(|| Pacing {
             expects_small_response: share.gets_small_responses(&route.response_size),
             is_alone: !share.has_several_calls(),
         });
-        context.set_forwarding(Forwarding { caller, has_workers: route.workers.is_some() });
+        context.set_forwarding(Forwarding { caller, has_workers: route.workers.is_some(), named_worker });
     }
 
     /// Returns the context of the last call, which has replied at its first poll.

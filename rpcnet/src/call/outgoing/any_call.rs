@@ -38,6 +38,20 @@ impl<'a> AnyCall<'a> {
         }
     }
 
+    /// Returns the only worker for the call, if another director has named it.
+    #[inline]
+    pub fn named_worker(self) -> Option<&'a str> {
+        match self {
+            Self::Unary(call) => call.named_worker.as_deref(),
+            Self::Streaming(call) => call.named_worker.as_deref(),
+        }
+    }
+
+    /// Returns whether the call can be sent again after a refusal.
+    pub fn keeps_request(self) -> bool {
+        !matches!(self, Self::Streaming(call) if !call.keeps_request)
+    }
+
     /// Makes the further attempts wait at a server whose budget is full.
     pub fn wait_for_memory(self) {
         match self {

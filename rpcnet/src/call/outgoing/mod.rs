@@ -49,6 +49,8 @@ pub struct UnaryCall {
     pub(crate) is_forwarded: bool,
     /// The id of the user, if a director forwards the call.
     pub(crate) forwarded_user: Option<Arc<str>>,
+    /// The only worker for the call, if another director has named it.
+    pub(crate) named_worker: Option<Arc<str>>,
     /// The forwarded call that must have memory before a large response is sent.
     pub(crate) paced_by: Option<Context>,
     /// The number of handlers that wait for this call.
@@ -107,6 +109,8 @@ pub struct StreamingCall {
     pub(crate) is_forwarded: bool,
     /// The id of the user, if a director forwards the call.
     pub(crate) forwarded_user: Option<Arc<str>>,
+    /// The only worker for the call, if another director has named it.
+    pub(crate) named_worker: Option<Arc<str>>,
     /// The number of handlers that wait for this call.
     pub(crate) depth: u8,
     /// The original caller, if a director forwards the call.
@@ -224,6 +228,7 @@ impl UnaryCall {
             idempotent: method.is_some_and(Method::is_idempotent),
             is_forwarded: false,
             forwarded_user: None,
+            named_worker: None,
             paced_by: None,
             depth: Context::depth_of_call(),
             waits_for_memory: Flag::default(),
@@ -334,6 +339,7 @@ impl StreamingCall {
             forwarded_requests: None,
             is_forwarded: false,
             forwarded_user: None,
+            named_worker: None,
             has_single_response: false,
             keeps_request: false,
             waits_for_memory: Flag::default(),

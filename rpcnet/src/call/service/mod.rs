@@ -31,14 +31,14 @@ pub(crate) use items::{SendItems, response_frames};
 /// The channel to which a service forwards its calls, as its server sees it.
 pub struct Workers {
     /// Returns the outlook for the method with an id.
-    pub(crate) outlook: WorkerOutlook,
+    pub(crate) outlook: Arc<dyn Fn(u64) -> Outlook + Send + Sync>,
     #[cfg_attr(not(feature = "reflection"), expect(dead_code, reason = "only the gateways use it"))]
     pub(crate) default_timeout: std::time::Duration,
+    /// The patterns for the certificates of other directors, which may name a worker.
+    pub(crate) directors: Arc<[String]>,
 }
 
 crate::call::debug_fields!(Workers {});
-
-pub(crate) type WorkerOutlook = Arc<dyn Fn(u64) -> Outlook + Send + Sync>;
 
 /// A service that a server can provide. `#[rpcnet::service]` implements it for the generated server type, such as
 /// `GreetingServer`.

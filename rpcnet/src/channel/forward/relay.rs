@@ -15,11 +15,12 @@ use super::{
     ForwardedReply, failure,
     position::{ForwardedPosition, Item},
     request::{Items, Request},
+    route::Router,
     types::{self, AcceptItems, Advance, MethodTypes},
 };
 use crate::{
-    AnyChannel, CallError, CapturedMetadata, Channel, Context, EncodedCall, ErrorKind, Executed, Metadata,
-    MethodResult, Reply, ResponseStream, RpcError,
+    AnyChannel, CallError, CapturedMetadata, Context, EncodedCall, ErrorKind, Executed, Metadata, MethodResult, Reply,
+    ResponseStream, RpcError,
     call::{
         ArgumentsOf, CallStreams, Callee, Encode, EncodeItem, OWNER, OutputOf, RequestOf, RequestTypes, ReservedMemory,
         SLOT_KEPT_FOR, SendItems, Signature, ticket_in,
@@ -28,20 +29,23 @@ use crate::{
         AnyRequests, RawChannel, RawResponseStream, RequestError,
         responses::DecodeResponse,
         resume::Resume,
+        routing::Routing,
         settings::{CallSettings, Forwarding, Opening},
     },
     sys::{sleep, spawn},
     wire::{Body, DecodeItem, Encoding, ResponseLimits, SUPERSEDED, Status, copy_if_small},
 };
 
-/// A call that has arrived, and the channel that it goes to.
-#[derive(Debug)]
-pub struct ForwardedCall<C> {
+/// A call that has arrived at a forwarded service.
+pub struct ForwardedCall {
     pub(super) call: EncodedCall,
-    pub(super) channel: C,
+    pub(super) context: Context,
+    pub(super) router: Arc<Router>,
 }
 
-impl<C: Channel> ForwardedCall<C> {
+crate::call::debug_fields!(ForwardedCall { call });
+
+impl ForwardedCall {
     /// Returns whether this is a call of the method with the index `METHOD`.
     pub fn is<S: Signature<METHOD>, const METHOD: usize>(&self) -> bool {
         self.call.is(S::DESCRIPTOR)
@@ -87,7 +91,27 @@ impl<C: Channel> ForwardedCall<C> {
     }
 
     fn relay(self, types: MethodTypes, shape: Shape) -> ForwardedReply {
-        Relay::start(self.call, AnyChannel::new(self.channel), types, shape)
+        let Self { call, context, router } = self;
+        let (encoding, response_metadata) = (call.encoding, CapturedMetadata::new());
+        let channel = match router.channel_for(&context, (&call.message, encoding), &types) {
+            Ok(channel) => channel,
+            Err(error) => return ready(router.refusal(&error, encoding, &types)).boxed(),
+        };
+        let relay = Relay {
+            channel,
+            context,
+            types,
+            encoding,
+            worker_encoding: encoding,
+            response_metadata,
+            request_error: None,
+        };
+        match shape {
+            Shape::Unary => reply_or_refusal(relay.unary(call)),
+            Shape::ServerStreaming(advance) => reply_or_refusal(relay.server_streaming(call, advance, router)),
+            Shape::ClientStreaming(accept) => reply_or_refusal(relay.client_streaming(call, accept)),
+            Shape::Bidirectional(accept) => reply_or_refusal(relay.bidirectional(call, accept)),
+        }
     }
 }
 
@@ -102,6 +126,7 @@ enum Shape {
 /// The state that connects the current call with the call to its worker.
 struct Relay {
     channel: AnyChannel,
+    context: Context,
     types: MethodTypes,
     /// The encoding of the caller.
     encoding: Encoding,
@@ -116,18 +141,6 @@ struct Relay {
 type WorkerStream = ResponseStream<Item, Infallible>;
 
 impl Relay {
-    fn start(call: EncodedCall, channel: AnyChannel, types: MethodTypes, shape: Shape) -> ForwardedReply {
-        let (encoding, response_metadata) = (call.encoding, CapturedMetadata::new());
-        let relay =
-            Self { channel, types, encoding, worker_encoding: encoding, response_metadata, request_error: None };
-        match shape {
-            Shape::Unary => reply_or_refusal(relay.unary(call)),
-            Shape::ServerStreaming(advance) => reply_or_refusal(relay.server_streaming(call, advance)),
-            Shape::ClientStreaming(accept) => reply_or_refusal(relay.client_streaming(call, accept)),
-            Shape::Bidirectional(accept) => reply_or_refusal(relay.bidirectional(call, accept)),
-        }
-    }
-
     async fn unary(mut self, call: EncodedCall) -> Result<Reply, Reply> {
         let (mut request, _reserved) = Request::of(&call, &self.types, self.limits())?;
         // The message keeps a packet buffer allocated.
@@ -138,17 +151,23 @@ impl Relay {
         Ok(self.reply(response.map(Body::into_bytes)))
     }
 
-    async fn server_streaming(mut self, call: EncodedCall, advance: Option<Advance>) -> Result<Reply, Reply> {
+    async fn server_streaming(
+        mut self,
+        call: EncodedCall,
+        advance: Option<Advance>,
+        router: Arc<Router>,
+    ) -> Result<Reply, Reply> {
         let (request, _reserved, streams) = self.accept(call).await?;
         streams.requests.close();
         let settings = self.settings(None);
         let opening = self.open(&settings, request)?;
-        // Only the caller resumes a stream that reaches the worker as JSON.
-        let responses = match advance.filter(|_| !self.passes_json_on()) {
+        // Only the caller resumes a stream that reaches the worker as JSON, or that comes from another director.
+        let responses = match advance.filter(|_| !self.passes_json_on() && self.context.named_worker().is_none()) {
             None => self.items(opening.server_streaming(&self.channel).await, Item::unchanged),
             Some(advance) => {
                 let position = ForwardedPosition::new(self.types.method, opening.first.clone(), advance, self.limits());
-                let resume = Resume::new(settings.resumer(self.channel.clone(), &opening), position);
+                let resumer = settings.resumer(self.channel.clone(), &opening).with_routing(self.routing(router));
+                let resume = Resume::new(resumer, position);
                 let responses = opening.resumable(&self.channel).await;
                 self.items(responses, Item::resumable).map(|items| items.with_resume(resume))
             }
@@ -170,6 +189,15 @@ impl Relay {
         let opening = self.open(&self.settings(Some(&streams)), request)?;
         let responses = self.items(opening.bidirectional(&self.channel, requests).await, Item::unchanged);
         Ok(self.stream(responses, streams).await)
+    }
+
+    /// Returns the way in which each resumption of the stream finds its channel.
+    fn routing(&self, router: Arc<Router>) -> Routing {
+        let (context, types, workers) = (self.context.clone(), self.types, router.workers.clone());
+        let route = move |arguments: &[u8]| {
+            router.channel_for(&context, (&arguments.to_vec().into(), Encoding::MessagePack), &types)
+        };
+        Routing { workers, route: Box::new(route) }
     }
 
     /// Returns the arguments and the queues of a streaming call.
@@ -208,14 +236,20 @@ impl Relay {
     /// Returns settings with the user, the priority and the deadline of the current call, even if the channel's or the
     /// method's timeout is shorter. A call with a stream of requests passes its `streams`.
     fn settings(&self, streams: Option<&CallStreams>) -> CallSettings {
-        let context = Context::current();
-        let time_left = context.as_ref().and_then(Context::time_left);
-        let user = context.as_ref().and_then(|context| context.login()?.id.clone());
+        let (context, named) = (&self.context, self.context.named_worker());
+        let forwarding = Forwarding {
+            is_own_call: named.is_some_and(|named| named.is_own_call),
+            user: named.map_or_else(|| context.login()?.id.clone(), |named| named.user.clone()),
+            worker: named.map(|named| Arc::clone(&named.name)),
+            requests: streams.map(|streams| Arc::clone(&streams.requests)),
+        };
+        // The first director has chosen the entries for a named worker.
+        let metadata = if named.is_some() { context.metadata().clone() } else { context.metadata().for_worker() };
         CallSettings {
-            timeout: time_left.map(|left| left - DEADLINE_MARGIN_MAX.min(left / DEADLINE_MARGIN_DIVISOR)),
-            metadata: context.map(|context| context.metadata().for_worker()),
+            timeout: context.time_left().map(|left| left - DEADLINE_MARGIN_MAX.min(left / DEADLINE_MARGIN_DIVISOR)),
+            metadata: Some(metadata),
             response_metadata: Some(self.response_metadata.clone()),
-            forwarding: Some(Forwarding { user, requests: streams.map(|streams| Arc::clone(&streams.requests)) }),
+            forwarding: Some(forwarding),
         }
     }
 
@@ -251,9 +285,7 @@ impl Relay {
             Ok(responses) => responses,
             Err(error) => return self.error_reply(error, Executed::No),
         };
-        if let Some(context) = Context::current() {
-            context.set_awaits_worker(false);
-        }
+        self.context.set_awaits_worker(false);
         let bytes_max = streams.response_bytes_max;
         let messages = futures::stream::poll_fn(move |cx| {
             responses.poll_next_unpin(cx).map_ok(|item| item.into_message(responses.resumptions(), bytes_max))

@@ -51,6 +51,16 @@ impl LoginPolicy {
         peer.is_some_and(|peer| self.directors.iter().flatten().any(|pattern| peer.has_name(pattern)))
     }
 
+    /// Finds the user of a trusted director's own call. Without a hook, that is the name of its certificate.
+    pub(crate) async fn decide_on_director(self: Arc<Self>, credentials: Credentials) -> Result<User, RpcError> {
+        let mut patterns = self.directors.iter().flatten().filter(|_| self.hook.is_none());
+        let name = patterns.find_map(|pattern| credentials.identity.as_ref()?.find_name(pattern));
+        match name.map(User::named) {
+            Some(user) => Ok(user),
+            None => self.decide(credentials).await,
+        }
+    }
+
     /// Calls the hook. Without one, only directors can provide a user.
     pub(crate) async fn decide(self: Arc<Self>, credentials: Credentials) -> Result<User, RpcError> {
         match &self.hook {

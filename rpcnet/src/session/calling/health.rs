@@ -38,6 +38,8 @@ pub struct ConnectionHealth {
     pub(super) probe_requested: Notify,
     /// Set when the peer asks its resumable streams to leave, and can have a successor.
     pub(super) dismissed: SetOnce<()>,
+    /// Set to close the carrier.
+    pub(super) aborted: SetOnce<RpcError>,
     /// Set when the carrier is closed.
     pub(super) ended: SetOnce<()>,
 }
@@ -66,6 +68,7 @@ impl ConnectionHealth {
             tolerance: Mutex::new(tolerance),
             probe_requested: Notify::new(),
             dismissed: SetOnce::new(),
+            aborted: SetOnce::new(),
             ended: SetOnce::new(),
         }
     }
@@ -212,6 +215,21 @@ impl ConnectionHealth {
     /// continue.
     pub fn retire(&self, reason: RpcError) {
         self.permits.close_with(reason);
+    }
+
+    /// Closes the connection, which cancels the calls in both directions.
+    pub fn abort(&self, reason: RpcError) {
+        let _ = self.aborted.set(reason);
+    }
+
+    /// Returns whether the connection is closed, and so has no calls.
+    pub fn has_ended(&self) -> bool {
+        self.ended.initialized()
+    }
+
+    /// Returns a number that changes whenever the peer is heard.
+    pub fn times_heard(&self) -> u32 {
+        self.path.heard()
     }
 
     /// Returns the smoothed round-trip time.

@@ -2,8 +2,8 @@
 
 use std::{borrow::Cow, net::SocketAddr, sync::Arc};
 
-use futures::future::BoxFuture;
-use tokio::sync::OwnedSemaphorePermit;
+use futures::future::{BoxFuture, OptionFuture};
+use tokio::sync::{OwnedSemaphorePermit, SetOnce};
 
 use super::{
     Connection, ConnectionHealth, admission::Lease, duplex::ResponseMemory, permits::CountedStream, stream_head,
@@ -209,7 +209,8 @@ impl StreamConnection for StreamGuard {
     }
 
     fn health(&self) -> Arc<dyn StreamHealth> {
-        Arc::new(MethodHealth { health: Arc::clone(self.connection.health()), method_id: self.method_id })
+        let left = self.connection.via.as_ref().map(|via| Arc::clone(&via.left));
+        Arc::new(MethodHealth { health: Arc::clone(self.connection.health()), left, method_id: self.method_id })
     }
 
     fn close(&self, error: &RpcError) {
@@ -228,12 +229,19 @@ impl StreamConnection for StreamGuard {
 /// The health of a connection for the calls of one method.
 struct MethodHealth {
     health: Arc<ConnectionHealth>,
+    /// Set when the worker has left its director.
+    left: Option<Arc<SetOnce<()>>>,
     method_id: u64,
 }
 
 impl StreamHealth for MethodHealth {
     fn until_closed(&self) -> BoxFuture<'_, ()> {
-        Box::pin(self.health.closed())
+        Box::pin(async {
+            tokio::select! {
+                () = self.health.closed() => {}
+                Some(()) = OptionFuture::from(self.left.as_ref().map(|left| left.wait())) => {}
+            }
+        })
     }
 
     fn until_dismissed(&self) -> BoxFuture<'_, ()> {
@@ -243,7 +251,7 @@ impl StreamHealth for MethodHealth {
     }
 
     fn has_ended(&self) -> bool {
-        self.health.ended.initialized()
+        self.health.has_ended()
     }
 
     fn until_overdue(&self) -> BoxFuture<'_, ()> {

@@ -509,7 +509,12 @@ impl RpcError {
         let executed = executed_by(status);
         let (kind, message) = match status {
             Status::Forwarded(_) => {
-                let mut error = Self::from_status(status.plain(), detail).with_executed(executed);
+                let mut error = match status.is_no_worker() {
+                    true => {
+                        Self::new(Kind::NoWorker, executed, format!("the director refused the call ({description})"))
+                    }
+                    false => Self::from_status(status.plain(), detail).with_executed(executed),
+                };
                 error.inner.is_behind_director = status.is_of_worker();
                 error.inner.is_abandoned = status.is_abandoned();
                 return error;

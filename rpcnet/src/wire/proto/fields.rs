@@ -30,6 +30,8 @@ pub(crate) struct Fields {
     pub(crate) forwarded: u8,
     /// The id of a forwarded call's user. Empty if it is invalid.
     pub(crate) user: Option<Arc<str>>,
+    /// The worker to which the receiver must forward the call. Empty if the name is invalid.
+    pub(crate) worker: Option<Arc<str>>,
     pub(crate) flow: Flow,
     /// The number of handlers that wait for a call.
     pub(crate) depth: u8,
@@ -122,6 +124,7 @@ impl Fields {
             match tag {
                 METADATA => fields.metadata = value,
                 USER => fields.user = Some(read_user_id(&value).unwrap_or_default().into()),
+                WORKER => fields.worker = Some(read_user_id(&value).unwrap_or_default().into()),
                 ERROR_CLASS => fields.error_class = ErrorClass::from_field(&value),
                 LATE_REFUSAL => fields.late_refusal = value.first().copied(),
                 FORWARDED => fields.forwarded = value.first().copied().unwrap_or(0),
@@ -159,6 +162,12 @@ impl Fields {
         self.unknown_critical.is_some() || self.compression != Compression::None
     }
 
+    /// Returns whether a director or a gateway makes the request for another caller.
+    #[inline]
+    pub(crate) fn is_forwarded(&self) -> bool {
+        self.forwarded != 0 || self.user.is_some()
+    }
+
     /// Returns whether there are no fields. An empty block is not written.
     #[inline]
     pub(crate) fn is_empty(&self) -> bool {
@@ -170,6 +179,7 @@ impl Fields {
             && self.late_refusal.is_none()
             && self.forwarded == 0
             && self.user.is_none()
+            && self.worker.is_none()
             && self.flow == Flow::None
             && self.depth == 0
             && self.pacing.is_none()
@@ -207,10 +217,11 @@ impl Fields {
         if self.forwarded != 0 {
             out.put_slice(&[FORWARDED, 1, 0, self.forwarded]);
         }
-        if let Some(id) = &self.user {
-            out.put_u8(USER);
-            out.put_u16_le(id.len() as u16);
-            out.put_slice(id.as_bytes());
+        for (tag, name) in [(USER, &self.user), (WORKER, &self.worker)] {
+            let Some(name) = name else { continue };
+            out.put_u8(tag);
+            out.put_u16_le(name.len() as u16);
+            out.put_slice(name.as_bytes());
         }
         if let Some((tag, bytes)) = self.flow.field() {
             out.put_slice(&[tag, FLOW_BYTES as u8, 0]);
@@ -235,14 +246,14 @@ impl Fields {
         let metadata = if self.schema == 0 { metadata } else { metadata + FIELD_HEADER_BYTES + SCHEMA_BYTES };
         let error_class = self.error_class.map_or(0, |_| FIELD_HEADER_BYTES + 1);
         let late_refusal = self.late_refusal.map_or(0, |_| FIELD_HEADER_BYTES + 1);
-        let user = self.user.as_ref().map_or(0, |id| FIELD_HEADER_BYTES + id.len());
+        let names: usize = self.user.iter().chain(&self.worker).map(|name| FIELD_HEADER_BYTES + name.len()).sum();
         let forwarded = if self.forwarded == 0 { 0 } else { FIELD_HEADER_BYTES + 1 };
         let failure = error_class + late_refusal + forwarded;
         let flow = self.flow.field().map_or(0, |_| FIELD_HEADER_BYTES + FLOW_BYTES);
         let depth = if self.depth == 0 { 0 } else { FIELD_HEADER_BYTES + 1 };
         let alternative = if self.has_alternative { FIELD_HEADER_BYTES } else { 0 };
         let flow = flow + depth + alternative + self.pacing.map_or(0, |_| FIELD_HEADER_BYTES + 2);
-        metadata + user + failure + flow + self.compression.field().len() + self.encoding.field().len()
+        metadata + names + failure + flow + self.compression.field().len() + self.encoding.field().len()
     }
 }
 
@@ -283,6 +294,7 @@ const METADATA: u8 = 0x01;
 const ERROR_CLASS: u8 = 0x07;
 const LATE_REFUSAL: u8 = 0x08;
 const USER: u8 = 0x09;
+const WORKER: u8 = 0x91;
 const FORWARDED: u8 = 0x0a;
 const SCHEMA: u8 = 0x03;
 const SCHEMA_BYTES: usize = 8;

@@ -30,6 +30,15 @@ impl Status {
         self.flags() & ABANDONED != 0
     }
 
+    /// Returns the status of a call for which a director has no worker. Clients that ignore the flag try another server.
+    pub(crate) fn no_worker() -> Self {
+        Self::Overloaded.with_flags(OF_WORKER | NO_WORKER)
+    }
+
+    pub(crate) fn is_no_worker(self) -> bool {
+        self.flags() & NO_WORKER != 0 && self.plain() == Self::Overloaded
+    }
+
     /// Returns the status of a director's call that no worker is known to have started.
     #[cold]
     pub(crate) fn unconfirmed(self) -> Self {
@@ -74,3 +83,4 @@ impl Status {
 const OF_WORKER: u8 = 0x01;
 const UNCERTAIN: u8 = 0x02;
 const ABANDONED: u8 = 0x04;
+const NO_WORKER: u8 = 0x08;

@@ -150,6 +150,16 @@ impl Hello {
         self.features & PROBES != 0
     }
 
+    /// Announces that a client marks each call that it makes for another caller.
+    pub(crate) const fn with_forwarding_marks(self) -> Self {
+        Self { features: self.features | FORWARDING_MARKS, ..self }
+    }
+
+    /// Returns whether the client's unmarked calls are its own.
+    pub(crate) const fn has_forwarding_marks(&self) -> bool {
+        self.features & FORWARDING_MARKS != 0
+    }
+
     /// Announces the compression that the sender supports.
     pub(crate) fn with_compression(self, compression: Compression) -> Self {
         Self { features: self.features | feature_of(compression), ..self }
@@ -257,6 +267,7 @@ const LOOKUPS: u32 = 0x100;
 const CREDIT: u32 = 0x200;
 const LIMITED_REQUESTS: u32 = 0x400;
 const PROBES: u32 = 0x800;
+const FORWARDING_MARKS: u32 = 0x1000;
 /// The maximum number of schemas in a hello frame. They take 8 KiB.
 const SCHEMAS_MAX: usize = 512;
 
