@@ -61,16 +61,6 @@ enum Key {
 impl ClusterChannel {
     pub(super) fn new(handle: Arc<Handle>, filter: Result<Filter, FilterError>) -> Self {
         let group = filter.map(|filter| handle.shared.group(filter));
-        Self::of(handle, group)
-    }
-
-    /// Creates a channel that may be used for a single call.
-    pub(super) fn for_call(handle: Arc<Handle>, filter: Result<Filter, FilterError>) -> Self {
-        let group = filter.map(|filter| handle.shared.group_for_call(filter));
-        Self::of(handle, group)
-    }
-
-    fn of(handle: Arc<Handle>, group: Result<Arc<Group>, FilterError>) -> Self {
         let balancer = Arc::clone(&handle.shared.settings.balancer);
         Self { inner: Arc::new(Inner { handle, group, balancer, key: Key::None }) }
     }
@@ -114,7 +104,7 @@ impl ClusterChannel {
     pub fn to_owner_of(&self, key: impl AsRef<[u8]>) -> Self {
         let mut inner = Inner { key: Key::Owned(OwnedKey::new(key.as_ref())), ..Inner::clone(&self.inner) };
         if self.shared().settings.candidates.subset.is_some() {
-            inner.group = inner.group.map(|group| self.shared().group_for_call(group.filter.without_subset()));
+            inner.group = inner.group.map(|group| self.shared().group(group.filter.without_subset()));
         }
         Self { inner: Arc::new(inner) }
     }
@@ -124,7 +114,7 @@ impl ClusterChannel {
     /// Unlike the text of a [`Filter`], `value` is not parsed, so it may come from a request.
     #[must_use]
     pub fn with_tag(&self, name: &str, value: impl AsRef<str>) -> Self {
-        let narrow = |group: Arc<Group>| self.shared().group_for_call(group.filter.with_tag(name, value.as_ref()));
+        let narrow = |group: Arc<Group>| self.shared().group(group.filter.with_tag(name, value.as_ref()));
         let group = self.inner.group.clone().map(narrow);
         Self { inner: Arc::new(Inner { group, ..Inner::clone(&self.inner) }) }
     }

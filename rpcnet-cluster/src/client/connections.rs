@@ -2,10 +2,11 @@
 
 use std::{
     collections::HashSet,
+    mem,
     sync::{Arc, Weak},
 };
 
-use futures::future::join_all;
+use futures::future::{OptionFuture, join_all};
 use rpcnet::{
     __internal::{connection::Connection, random::RepeatableMap},
     Executed,
@@ -13,22 +14,23 @@ use rpcnet::{
 use tokio::{
     sync::{Notify, mpsc},
     task::AbortHandle,
-    time::{MissedTickBehavior, interval},
+    time::{Instant, MissedTickBehavior, interval, sleep_until},
 };
 
 use super::{
     connection::{ConnectionEvent, ConnectionState, Connector, Endpoint, WorkerListener},
     first_attempts::FirstAttempts,
+    groups::Changes,
     observer::WorkerEvent,
     shared::{BREAKER_CHECK_INTERVAL, Shared},
-    verdicts::matching,
+    verdicts::{find, matching},
     worker_group::{Group, Unconnected},
 };
 use crate::{
     NodeId,
     balance::{CandidateOptions, Worker, WorkerTracker},
     change_log::log_change,
-    discovery::KnownWorkers,
+    discovery::{KnownWorkers, pause_after_update},
 };
 
 /// Manages the statistics and connections of all workers, and updates the groups from which calls pick a worker.
@@ -39,6 +41,7 @@ pub(super) struct ConnectionManager {
     has_list: bool,
     /// The version of a view of the cluster that the applied list includes.
     view_version: u64,
+    changes: Changes,
     pool: WorkerTracker,
     /// The workers that were ejected at the last check, because too many of their calls had failed.
     ejected: HashSet<NodeId>,
@@ -77,6 +80,7 @@ impl ConnectionManager {
             known,
             has_list: false,
             view_version: 0,
+            changes: Changes::default(),
             pool,
             ejected: HashSet::new(),
             workers: Vec::new(),
@@ -95,6 +99,9 @@ impl ConnectionManager {
         breaker_check.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let shared = Arc::clone(&self.shared);
         let mut source_lives = true;
+        let mut pause_ends_at = Instant::now();
+        // `None` while the groups are current.
+        let mut update_at = None;
         loop {
             tokio::select! {
                 changed = self.known.changed(), if source_lives => match changed {
@@ -111,12 +118,14 @@ impl ConnectionManager {
                     while let Ok(event) = self.events.1.try_recv() {
                         changes |= self.on_connection_event(event);
                     }
-                    if !changes { self.report_events(); continue; }
-                    if self.workers.iter().any(|worker| worker.info().is_declared_failed) {
+                    if !changes && update_at.is_none() { self.report_events(); continue; }
+                    if shared.source.uses_gossip() && self.workers.iter().any(|worker| worker.info().is_declared_failed) {
                         self.on_workers_changed();
                     }
                 }
-                () = shared.outdated.notified() => {}
+                () = shared.has_added.notified() => { self.fill_added_groups(); continue; }
+                () = shared.outdated.notified() => self.changes = Changes::All,
+                Some(()) = OptionFuture::from(update_at.map(sleep_until)) => {}
                 () = shared.closing() => return self.close().await,
                 _ = breaker_check.tick() => {
                     self.check_for_ejections();
@@ -124,9 +133,12 @@ impl ConnectionManager {
                     continue;
                 }
             }
-            self.update_groups();
-            shared.update_lines();
-            self.report_events();
+            update_at = Some(pause_ends_at).filter(|end| Instant::now() < *end);
+            if update_at.is_none() {
+                self.update_groups();
+                self.report_events();
+                pause_ends_at = Instant::now() + pause_after_update(self.workers.len());
+            }
         }
     }
 
@@ -150,9 +162,12 @@ impl ConnectionManager {
     fn on_workers_changed(&mut self) {
         self.view_version = self.shared.source.reported_version();
         let infos = self.known.borrow_and_update().clone();
-        self.has_list = infos.is_some();
+        // Each snapshot tells whether there is a list, and from which view of the cluster.
+        if mem::replace(&mut self.has_list, infos.is_some()) != self.has_list || self.shared.source.uses_gossip() {
+            self.changes = Changes::All;
+        }
         let infos = self.apply_verdicts(infos.unwrap_or_default());
-        let mut old = std::mem::take(&mut self.connections);
+        let mut old = mem::take(&mut self.connections);
         for info in &infos {
             let endpoint = Endpoint::of(info);
             let connection = match old.remove(&info.id) {
@@ -164,14 +179,18 @@ impl ConnectionManager {
                     ManagedConnection::new(endpoint, &mut self.last_id)
                 }
             };
-            let before = self.workers.binary_search_by(|worker| worker.id().cmp(&info.id));
-            if before.is_ok_and(|index| self.workers[index].info().suspect && !info.suspect) {
+            let before = find(&self.workers, info.id.as_str()).map(Worker::info);
+            if before != Some(info) {
+                before.into_iter().chain([info]).for_each(|info| self.changes.add(info));
+            }
+            if before.is_some_and(|before| before.suspect && !info.suspect) {
                 // The worker has responded to the failure detector again, so it is worth connecting immediately.
                 connection.retry_now.notify_one();
             }
             self.connections.insert(info.id.clone(), connection);
         }
         for (id, connection) in old {
+            self.note_change(&id);
             if connection.task.is_some() {
                 log_change!(INFO, "worker removed: its source no longer lists it", worker = %id);
             }
@@ -183,6 +202,12 @@ impl ConnectionManager {
         }
         self.workers = self.pool.set_workers(self.shared.now(), infos).to_vec();
         self.shared.workers.store(Arc::new(self.usable_workers()));
+    }
+
+    fn note_change(&mut self, id: &NodeId) {
+        if let Some(worker) = find(&self.workers, id.as_str()) {
+            self.changes.add(worker.info());
+        }
     }
 
     pub(super) fn state_of(&self, worker: &NodeId) -> &ConnectionState {
@@ -220,6 +245,9 @@ impl ConnectionManager {
             connection.connections += usize::from(is_new);
         }
         connection.state = event.state.clone();
+        if changes {
+            self.note_change(&event.worker);
+        }
         // A worker that stays unreachable causes further lookups only while calls have no other worker.
         if !matches!(event.state, ConnectionState::Connected(_)) && (changes || !self.has_substitute(&event.worker)) {
             self.shared.source.request_refresh();
@@ -234,7 +262,7 @@ impl ConnectionManager {
     fn has_substitute(&self, id: &NodeId) -> bool {
         let Ok(index) = self.workers.binary_search_by(|worker| worker.id().cmp(id)) else { return false };
         let groups = self.shared.groups();
-        let mut groups = groups.values().filter(|group| group.filter.matches_worker(&self.workers[index]));
+        let mut groups = groups.iter().filter(|group| group.filter.matches_worker(&self.workers[index]));
         groups.any(|group| group.snapshot().workers().iter().any(|other| other.id() != id))
     }
 
@@ -252,48 +280,60 @@ impl ConnectionManager {
         }
     }
 
-    /// Connects to all workers that belong to at least one group, releases the other connections, and updates the
-    /// groups.
+    /// Gives the new groups their workers. The other groups stay as they are.
+    fn fill_added_groups(&mut self) {
+        let added = self.shared.take_added_groups();
+        added.iter().for_each(|group| self.update_group(group));
+    }
+
+    /// Updates the groups that have changed, and releases the connections that no group needs.
     fn update_groups(&mut self) {
-        let groups = self.shared.groups();
-        let members: Vec<_> = groups.values().map(|group| (group, self.members(group))).collect();
-        let failed = self.workers.iter().filter(|worker| worker.info().is_declared_failed);
-        let wanted: HashSet<_> =
-            members.iter().flat_map(|(_, workers)| workers).chain(failed).map(Worker::id).collect();
-        for worker in &self.workers {
-            match self.connections.get_mut(worker.id()) {
-                Some(connection) if connection.task.is_none() && wanted.contains(worker.id()) => {
-                    let first_attempts = self.first_attempts.entry(worker.id().clone());
-                    let first_attempts =
-                        first_attempts.or_insert_with(|| FirstAttempts::new(&self.shared.config)).clone();
-                    connection.begin(worker, first_attempts, &self.shared, &self.events.0)
-                }
-                Some(connection) if connection.task.is_some() && !wanted.contains(worker.id()) => {
-                    tracing::debug!(worker = %worker.id(), "connection released: no filter or subset contains the worker");
-                    let fresh = ManagedConnection::new(connection.endpoint.clone(), &mut self.last_id);
-                    let released = std::mem::replace(connection, fresh);
-                    if let ConnectionState::Connected(_) = released.state {
-                        let worker = worker.id().clone();
-                        let connection_id = released.id;
-                        self.unreported.push(ConnectionEvent { worker, connection_id, state: ConnectionState::Idle });
-                    }
-                }
-                _ => {}
+        self.fill_added_groups();
+        let (groups, changes) = (self.shared.groups(), mem::take(&mut self.changes));
+        groups.iter().filter(|group| changes.concern(&group.filter)).for_each(|group| self.update_group(group));
+        let snapshots: Vec<_> = groups.iter().map(|group| Arc::clone(&group.snapshot())).collect();
+        let wanted: HashSet<_> = snapshots.iter().flat_map(|it| it.listed()).map(|listed| listed.worker.id()).collect();
+        for worker in self.workers.clone() {
+            if worker.info().is_declared_failed {
+                self.connect(&worker);
+            } else if !wanted.contains(worker.id()) {
+                self.release(worker.id());
             }
-            let connection = self.connections.get(worker.id());
-            worker.stats().set_unreachable(connection.is_some_and(ManagedConnection::is_lost));
+            worker.stats().set_unreachable(self.connections.get(worker.id()).is_some_and(ManagedConnection::is_lost));
+        }
+    }
+
+    /// Connects to the workers of a group, and replaces its snapshot.
+    fn update_group(&mut self, group: &Group) {
+        let members = self.members(group);
+        for worker in &members {
+            self.connect(worker);
+            worker.stats().set_unreachable(self.connections.get(worker.id()).is_some_and(ManagedConnection::is_lost));
         }
         // The members are already a subset where one applies.
         let options = CandidateOptions { subset: None, ..self.shared.settings.candidates.clone() };
-        self.shared.update_open_groups(|| {
-            for (group, workers) in &members {
-                let connections =
-                    workers.iter().filter_map(|worker| Some((worker, &self.connections.get(worker.id())?.state)));
-                let known =
-                    Unconnected { known: self.has_list, view_version: self.view_version, ..Unconnected::default() };
-                group.update(connections, known, &options);
-            }
-        });
+        let states = members.iter().filter_map(|worker| Some((worker, &self.connections.get(worker.id())?.state)));
+        let known = Unconnected { known: self.has_list, view_version: self.view_version, ..Unconnected::default() };
+        self.shared.update_open_groups(|| group.update(states, known, &options));
+        group.update_lines(self.shared.clock);
+    }
+
+    fn connect(&mut self, worker: &Worker) {
+        let Some(connection) = self.connections.get_mut(worker.id()).filter(|it| it.task.is_none()) else { return };
+        let first_attempts = self.first_attempts.entry(worker.id().clone());
+        let first_attempts = first_attempts.or_insert_with(|| FirstAttempts::new(&self.shared.config)).clone();
+        connection.begin(worker, first_attempts, &self.shared, &self.events.0);
+    }
+
+    fn release(&mut self, worker: &NodeId) {
+        let Some(connection) = self.connections.get_mut(worker).filter(|it| it.task.is_some()) else { return };
+        tracing::debug!(%worker, "connection released: no filter or subset contains the worker");
+        let fresh = ManagedConnection::new(connection.endpoint.clone(), &mut self.last_id);
+        let released = mem::replace(connection, fresh);
+        if let ConnectionState::Connected(_) = released.state {
+            let (worker, connection_id) = (worker.clone(), released.id);
+            self.unreported.push(ConnectionEvent { worker, connection_id, state: ConnectionState::Idle });
+        }
     }
 
     /// Returns the workers of a group, including unconnected ones.

@@ -8,6 +8,7 @@ mod connection;
 mod connections;
 mod directors;
 mod first_attempts;
+mod groups;
 mod hedge;
 mod hedging_by_method;
 mod keyed_stream;
@@ -207,7 +208,7 @@ impl ClusterClient {
     /// # Ok(()) }
     /// ```
     pub fn channel_to(&self, node: impl AsRef<str>) -> ClusterChannel {
-        ClusterChannel::for_call(Arc::clone(&self.handle), Ok(Filter::of_worker(node.as_ref())))
+        ClusterChannel::new(Arc::clone(&self.handle), Ok(Filter::of_worker(node.as_ref())))
     }
 
     /// Calls `method` with encoded arguments at a worker that matches `filter`, and returns the encoded response.
@@ -227,7 +228,7 @@ impl ClusterClient {
         data: impl Into<Bytes>,
         filter: impl IntoFilter,
     ) -> Result<Bytes, RpcError> {
-        let channel = ClusterChannel::for_call(Arc::clone(&self.handle), filter.into_filter());
+        let channel = ClusterChannel::new(Arc::clone(&self.handle), filter.into_filter());
         channel.call(method, data).await
     }
 

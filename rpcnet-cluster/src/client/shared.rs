@@ -3,9 +3,9 @@
 use std::{sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use rpcnet::{
-    __internal::{channel::Properties, connection::HedgePermits, queue::Queue, random::RepeatableMap, timing::timeout},
+    __internal::{channel::Properties, connection::HedgePermits, queue::Queue, timing::timeout},
     ClientConfig,
 };
 use tokio::{
@@ -16,6 +16,7 @@ use tokio::{
 
 use super::{
     builder::Settings,
+    groups::Groups,
     hedging_by_method::HedgingByMethod,
     missing_methods::MissingMethods,
     observer::{ClientObserver, WorkerEvent},
@@ -48,10 +49,12 @@ pub(super) struct Shared {
     /// All workers, as last reported by the source, and failed ones that still answer. Sorted by id.
     pub(super) workers: ArcSwap<Vec<Worker>>,
     pub(super) source: Arc<SourceStatus>,
-    groups: ArcSwap<RepeatableMap<Filter, Arc<Group>>>,
+    groups: RwLock<Groups>,
     /// Locked while the groups are changed.
     groups_lock: Mutex<()>,
-    /// Notified when the groups need an update: a group was added, or a worker was found to lack a method.
+    /// Notified when a group was added.
+    pub(super) has_added: Notify,
+    /// Notified when all groups need an update: some were evicted, or a worker was found to lack a method.
     pub(super) outdated: Notify,
     /// Set when the client should close.
     closing: SetOnce<()>,
@@ -87,8 +90,9 @@ impl Shared {
             clock: Clock { started: Instant::now() },
             workers: ArcSwap::default(),
             source: Arc::default(),
-            groups: ArcSwap::default(),
+            groups: RwLock::default(),
             groups_lock: Mutex::default(),
+            has_added: Notify::new(),
             outdated: Notify::new(),
             closing: SetOnce::new(),
             ended: SetOnce::new(),
@@ -122,44 +126,40 @@ impl Shared {
         }
     }
 
-    /// Returns the group of `filter` for a call, and creates it if necessary. Takes a lock only to create a group, or
-    /// if there are so many groups that unused ones may be evicted.
-    pub(super) fn group_for_call(&self, filter: Filter) -> Arc<Group> {
-        let groups = self.groups.load();
-        match groups.get(&filter) {
-            // The loaded map keeps a reference to the group, so the group can't be evicted before it is cloned.
-            Some(group) if groups.len() < GROUPS_KEPT => Arc::clone(group),
-            _ => self.group(filter),
-        }
-    }
-
     /// Returns the group of `filter`, and creates it if necessary. It is not evicted while the caller holds it.
     pub(super) fn group(&self, filter: Filter) -> Arc<Group> {
-        // The lock prevents the group from being evicted before it is cloned.
+        let known = self.groups.read().get(&filter);
+        known.unwrap_or_else(|| self.add_group(filter))
+    }
+
+    fn add_group(&self, filter: Filter) -> Arc<Group> {
         let _groups_lock = self.groups_lock.lock();
-        let groups = self.groups.load();
+        let mut groups = self.groups.write();
         if let Some(group) = groups.get(&filter) {
-            return Arc::clone(group);
+            return group;
         }
-        // Filters may come from requests, so their number must be limited. The source limits the groups of one worker.
         let workers = self.workers.load();
-        let is_listed = |filter: &Filter| filter.only_worker().is_some_and(|id| find(&workers, id).is_some());
-        let forget = groups.keys().filter(|filter| !is_listed(filter)).count() >= GROUPS_KEPT;
-        let kept = groups.iter().filter(|(filter, group)| !forget || Arc::strong_count(group) > 1 || is_listed(filter));
-        let mut edited: RepeatableMap<_, _> = kept.map(|(filter, group)| (filter.clone(), Arc::clone(group))).collect();
+        if groups.evict(|filter| filter.only_worker().is_some_and(|id| find(&workers, id).is_some())) {
+            self.outdated.notify_one();
+        }
         let resilience = Resilience::new(&self.settings.resilience, super::random());
-        let group = Arc::new(Group::new(filter.clone(), resilience, self.queue.for_route(filter.to_string())));
+        let queue = self.queue.for_route(filter.to_string());
+        let group = Arc::new(Group::new(filter, resilience, queue));
         if self.closing.initialized() {
             group.close();
         }
-        edited.insert(filter, Arc::clone(&group));
-        self.groups.store(Arc::new(edited));
-        self.outdated.notify_one();
+        groups.add(&group);
+        self.has_added.notify_one();
         group
     }
 
-    pub(super) fn groups(&self) -> Arc<RepeatableMap<Filter, Arc<Group>>> {
-        self.groups.load_full()
+    pub(super) fn groups(&self) -> Vec<Arc<Group>> {
+        self.groups.read().all()
+    }
+
+    /// Returns the groups that were added since the last call.
+    pub(super) fn take_added_groups(&self) -> Vec<Arc<Group>> {
+        self.groups.write().take_added()
     }
 
     /// Rejects new calls, and waits until the connection manager has closed all connections. Stops waiting after the
@@ -180,7 +180,7 @@ impl Shared {
         // `group` holds the same lock while it creates a group. So a new group is either already in the map, or `group`
         // sees that the client is closing, and closes it.
         let _groups_lock = self.groups_lock.lock();
-        self.groups.load().values().for_each(|group| group.close());
+        self.groups().iter().for_each(|group| group.close());
         self.update_lines();
     }
 
@@ -194,7 +194,7 @@ impl Shared {
 
     /// Applies the current workers and their health to the waiting calls.
     pub(super) fn update_lines(&self) {
-        self.groups.load().values().for_each(|group| group.update_lines(self.clock));
+        self.groups().iter().for_each(|group| group.update_lines(self.clock));
     }
 }
 
@@ -204,9 +204,6 @@ impl Drop for Handle {
         self.connections.abort();
     }
 }
-
-/// If there are at least this many groups, unused ones are evicted before a new one is added.
-const GROUPS_KEPT: usize = 128;
 
 /// How long to wait for the connections to close after the last call in flight has timed out.
 const CLOSE_MAX: Duration = Duration::from_secs(1);

@@ -6,7 +6,7 @@ mod later_node;
 mod sink;
 mod static_workers;
 
-use std::future::Future;
+use std::{future::Future, time::Duration};
 
 pub use dns::DnsWorkers;
 pub use sink::WorkerSink;
@@ -48,4 +48,11 @@ pub trait WorkerSource: Send + 'static {
     fn chosen_strategy(&self) -> Option<crate::LoadBalancingStrategy> {
         None
     }
+}
+
+/// Returns the pause after an update that has visited all `workers`. Changes within it are applied together, so a large
+/// fleet does not take quadratic time to join. Small ones have no pause.
+pub(crate) fn pause_after_update(workers: usize) -> Duration {
+    const WORKERS_PER_MILLISECOND: usize = 100;
+    Duration::from_millis((workers / WORKERS_PER_MILLISECOND) as u64)
 }
