@@ -78,7 +78,7 @@ pub use client::{
 };
 pub use cluster::ClusterMembership;
 pub use config::{ClusterConfig, ClusterConfigBuilder, ConfigError, FailureDetectorConfig, Profile, Seed};
-pub use dial_in::{DialIn, DialInWorkers, Registration};
+pub use dial_in::{DialIn, DialInWorkers, Directors, Registration};
 pub use discovery::{DnsWorkers, StaticWorkers, WorkerSink, WorkerSource};
 pub use error::{JoinError, LeftError, ResyncError, StartError};
 pub use events::{ClusterEvent, Events};

@@ -8,7 +8,7 @@ use std::{
 use rpcnet::Target;
 
 use super::worker_stats::HealthLevel;
-use crate::{MemberState, Node, NodeId, Tags, dial_in::DialedIn, membership::NodeIdHash};
+use crate::{MemberState, Node, NodeId, Tags, dial_in::Lent, membership::NodeIdHash};
 
 /// The description of a worker, as reported by its source: gossip, a static list, DNS, or a custom
 /// [`WorkerSource`](crate::WorkerSource).
@@ -38,8 +38,8 @@ pub struct WorkerInfo {
     /// The cluster node that the server must identify itself as, since another node may have taken over the address.
     /// `None` if the source does not know the node.
     pub(crate) node: Option<NodeIdHash>,
-    /// The worker's own connection, if it has dialed in. Clients then do not connect to `addr`.
-    pub(crate) dialed_in: Option<DialedIn>,
+    /// The connection that the source has for the worker. Clients then do not connect to `addr`.
+    pub(crate) lent: Option<Lent>,
     /// The target to connect to instead of `addr`.
     pub(crate) target: Option<Arc<Target>>,
 }
@@ -58,7 +58,7 @@ impl WorkerInfo {
             draining: false,
             is_declared_failed: false,
             node: None,
-            dialed_in: None,
+            lent: None,
             target: None,
         }
     }
@@ -98,6 +98,10 @@ impl WorkerInfo {
         }
     }
 
+    pub(crate) fn is_behind_director(&self) -> bool {
+        matches!(self.lent, Some(Lent::ViaDirector(_)))
+    }
+
     /// Returns whether a suspicion of the failure detector is the only known problem.
     pub(crate) fn is_only_suspect(&self) -> bool {
         self.suspect && !self.degraded && !self.draining
@@ -125,7 +129,7 @@ impl From<&Node> for WorkerInfo {
             draining: node.draining,
             is_declared_failed: false,
             node: Some(node.id.to_hash()),
-            dialed_in: None,
+            lent: None,
             target: None,
         }
     }

@@ -215,6 +215,24 @@ impl ClusterChannel {
         answer.await.map_err(|error| error.in_call(name.to_owned()))
     }
 
+    /// Returns the channel for a call whose worker another director has named.
+    #[inline]
+    fn to_named_worker(&self, call: AnyCall<'_>) -> Option<Self> {
+        call.named_worker().map(|name| Self::new(Arc::clone(self.handle()), Ok(Filter::of_named_worker(name))))
+    }
+
+    #[inline]
+    fn start_unary<'a>(&'a self, call: &'a UnaryCall, request: AnyRequest<'a>) -> Pending<'a, Response> {
+        make_call(move || ClusterRoute::new(self, call.method(), AnyCall::Unary(call)), call, request)
+    }
+
+    fn start_streaming<'a>(&'a self, call: &'a StreamingCall, first: Option<&'a [u8]>) -> Pending<'a, Halves> {
+        match ClusterRoute::new(self, call.method(), AnyCall::Streaming(call)) {
+            Ok(route) => start_stream(route, call, first),
+            Err(error) => Box::pin(ready(Err(error))),
+        }
+    }
+
     pub(super) fn handle(&self) -> &Arc<Handle> {
         &self.inner.handle
     }
@@ -309,13 +327,17 @@ impl RawChannel for ClusterChannel {
     }
 
     fn unary<'a>(&'a self, call: &'a UnaryCall, request: AnyRequest<'a>) -> Pending<'a, Response> {
-        make_call(move || ClusterRoute::new(self, call.method(), AnyCall::Unary(call)), call, request)
+        match self.to_named_worker(AnyCall::Unary(call)) {
+            None => self.start_unary(call, request),
+            Some(named) => Box::pin(async move { named.start_unary(call, request).await }),
+        }
     }
 
     fn streaming<'a>(&'a self, call: &'a mut StreamingCall, first: Option<&'a [u8]>) -> Pending<'a, Halves> {
-        match ClusterRoute::new(self, call.method(), AnyCall::Streaming(call)) {
-            Ok(route) => start_stream(route, call, first),
-            Err(error) => Box::pin(ready(Err(error))),
+        let call = &*call;
+        match self.to_named_worker(AnyCall::Streaming(call)) {
+            None => self.start_streaming(call, first),
+            Some(named) => Box::pin(async move { named.start_streaming(call, first).await }),
         }
     }
 

@@ -22,7 +22,7 @@ use crate::{
     NodeId,
     balance::{WorkerInfo, WorkerStats},
     change_log::log_change,
-    dial_in::DialedIn,
+    dial_in::Lent,
     membership::NodeIdHash,
 };
 
@@ -33,7 +33,7 @@ pub(super) struct Endpoint {
     node: Option<NodeIdHash>,
     generation: u64,
     target: Target,
-    dialed_in: Option<DialedIn>,
+    lent: Option<Lent>,
 }
 
 /// A change of a connection's state.
@@ -122,13 +122,13 @@ impl LoadListener for WorkerListener {
 impl Endpoint {
     pub(super) fn of(info: &WorkerInfo) -> Self {
         let target = info.target();
-        let dialed_in = info.dialed_in.clone();
-        Self { id: info.id.clone(), node: info.node, generation: info.generation, target, dialed_in }
+        let lent = info.lent.clone();
+        Self { id: info.id.clone(), node: info.node, generation: info.generation, target, lent }
     }
 
     /// Returns whether the client opens the connections to the worker, and so may close them.
     pub(super) fn owns_connections(&self) -> bool {
-        self.dialed_in.is_none()
+        self.lent.is_none()
     }
 
     /// Rejects a server that identifies itself as a different node. In that case, the other node has taken over the
@@ -153,8 +153,8 @@ impl Connector {
     /// Connects and reconnects until the future is dropped.
     pub(super) async fn run(self) {
         let listener = || Arc::clone(&self.listener) as _;
-        let dialed_in = self.endpoint.dialed_in.as_ref().and_then(|peer| peer.0.reverse_connection(listener()));
-        let first = dialed_in.map(|connection| Established { connection, handshake: Duration::ZERO });
+        let lent = self.endpoint.lent.as_ref().and_then(|lent| lent.connection(&self.endpoint.id, listener()));
+        let first = lent.map(|connection| Established { connection, handshake: Duration::ZERO });
         let restart_time = self.config.restart_time(self.connect_timeout.unwrap_or(RESTART_TIME));
         let backoff = self.config.backoff_within(BACKOFF_MIN, BACKOFF_MAX);
         let machine = StateMachine::new(backoff, restart_time, Instant::now());
@@ -226,7 +226,7 @@ impl Owner for Connector {
 
     async fn dial(&mut self, history: History, answers: &Answers) -> Result<Established, RpcError> {
         if !self.endpoint.owns_connections() {
-            // The worker dials in again, and the source reports it as another endpoint.
+            // The source reports the next connection as another endpoint.
             return pending().await;
         }
         let target = &self.endpoint.target;

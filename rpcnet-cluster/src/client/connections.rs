@@ -435,8 +435,10 @@ impl ManagedConnection {
 impl Drop for ManagedConnection {
     fn drop(&mut self) {
         self.stop_connecting();
-        if let Some(connection) = self.state.connection().filter(|_| self.endpoint.owns_connections()) {
-            connection.drain();
+        match self.state.connection() {
+            Some(connection) if self.endpoint.owns_connections() => connection.drain(),
+            Some(connection) => connection.leave_director(),
+            None => {}
         }
     }
 }

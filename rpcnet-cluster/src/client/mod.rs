@@ -171,12 +171,18 @@ impl ClusterClient {
     }
 
     fn run(source: impl WorkerSource, config: ClientConfig, settings: Settings) -> Self {
-        let shared = Arc::new(Shared::new(config, settings));
+        let mut shared = Shared::new(config.clone(), settings);
+        let registry = source.registry().map(|workers| workers.0);
+        if let Some(registry) = &registry {
+            shared.properties = shared.properties.with_directors(Arc::clone(&registry.directors()));
+        }
+        let _ = shared.source.config.set(config);
+        let shared = Arc::new(shared);
         let (updates, known) = WorkerSink::with_status(Arc::clone(&shared.source));
         let connections = ConnectionManager::new(Arc::clone(&shared), known, WorkerTracker::new(random()));
         let connections = tokio::spawn(connections.run()).abort_handle();
         let source = tokio::spawn(source.run(updates)).abort_handle();
-        Self { handle: Arc::new(Handle { shared, connections, source }) }
+        Self { handle: Arc::new(Handle { shared, registry, connections, source }) }
     }
 
     /// Returns a channel to the workers that match `filter`, for use with a generated client:
@@ -230,6 +236,24 @@ impl ClusterClient {
     ) -> Result<Bytes, RpcError> {
         let channel = ClusterChannel::new(Arc::clone(&self.handle), filter.into_filter());
         channel.call(method, data).await
+    }
+
+    /// Closes the connections of a worker that has dialed in, at this director and at all
+    /// [other ones](crate::DialInWorkers::with_other_directors). That cancels the calls in both directions.
+    ///
+    /// The worker reconnects. So first store its revocation where the function of
+    /// [`DialInWorkers::new`](crate::DialInWorkers::new) finds it.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if another director has not confirmed. That director dismisses the worker when its function
+    /// refuses it, but lets running calls complete. Also fails if the client has another kind of source.
+    pub async fn disconnect_worker(&self, name: impl AsRef<str>) -> Result<(), RpcError> {
+        let Some(registry) = &self.handle.registry else {
+            let message = "cannot disconnect the worker: the client's source is not `DialInWorkers`";
+            return Err(RpcError::of_channel(ErrorKind::Configuration, Executed::No, message));
+        };
+        registry.disconnect_everywhere(name.as_ref()).await
     }
 
     /// Closes this client, all its clones and all its channels.

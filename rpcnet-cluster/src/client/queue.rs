@@ -72,9 +72,13 @@ impl ClusterChannel {
             Some(key) => snapshot.owner(key).is_some_and(|owner| lacking.contains(&owner.key())),
             None => !lacking.is_empty(),
         };
-        let waits_for_new_workers = self.wait_for_ready() && !route.state.has_failed_worker() && !is_unknown;
+        // The director that has named the worker does the waiting, because the worker may return to a third one.
+        let is_named = group.filter.is_for_director;
+        let waits_for_new_workers =
+            self.wait_for_ready() && !route.state.has_failed_worker() && !is_unknown && !is_named;
         match self.availability_in(&snapshot, route.version_id, route.state.tried()) {
             Availability::Available => return Ok(true),
+            Availability::Pending if is_named && snapshot.unconnected.known && route.call.keeps_request() => {}
             Availability::Pending => return Ok(false),
             Availability::Exhausted if route.is_ahead_of(&snapshot) => return Ok(false),
             Availability::Exhausted => {}

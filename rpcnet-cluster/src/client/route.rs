@@ -66,6 +66,8 @@ pub(super) enum NextWorker {
     Unknown,
     /// The search continues, without a further pause.
     Sought,
+    /// Another director has lost the worker that it had reported. Its next report is on the way.
+    Misdirected,
     /// This worker has had no free permit.
     Busy(Picked),
     /// The call has a permit of this worker.
@@ -200,6 +202,11 @@ impl<'a> ClusterRoute<'a> {
         let error = failure.error.clone();
         self.refresh_clock();
         match (failure.verdict, self.call) {
+            _ if error.kind() == ErrorKind::NoWorker && picked.connection.is_via_director() => {
+                self.state.skip(&picked.worker, error);
+                self.next = NextWorker::Misdirected;
+                Prospect::Mended
+            }
             (Verdict::Resend, _) if is_last_refusal(&error, self.state.failed().keys().len() + 1) => Prospect::Nowhere,
             (Verdict::Resend, _) => {
                 self.on_refused(picked, error);

@@ -1,6 +1,6 @@
 //! Finds the worker for an attempt that cannot start at once.
 
-use std::{mem, sync::Arc};
+use std::{future::pending, mem, sync::Arc, time::Duration};
 
 use rpcnet::{
     __internal::{
@@ -8,7 +8,7 @@ use rpcnet::{
         channel::{Outlook, Phase, RawChannel},
         connection::silent_error,
         queue::Waiter,
-        timing::timeout_at,
+        timing::{timeout, timeout_at},
     },
     RpcError,
 };
@@ -20,6 +20,9 @@ use super::{
     tracker::Role,
     worker_group::Picked,
 };
+
+/// The pause before a call asks again for a worker that its director has lost.
+const MISDIRECTED_PAUSE: Duration = Duration::from_millis(20);
 
 type Chosen<'a> = Result<Choice<Attempt<'a>>, RpcError>;
 
@@ -117,17 +120,22 @@ impl<'a> ClusterRoute<'a> {
                     self.channel.find_permit(picked, self, waiter, role, size).await?;
                     continue;
                 }
-                NextWorker::Unknown | NextWorker::Sought => match self.channel.pick(self) {
-                    Some(picked) => (picked, Admission::IfFree),
-                    None => {
-                        if self.is_outage() {
-                            self.on_outage(attempts);
+                next @ (NextWorker::Unknown | NextWorker::Sought | NextWorker::Misdirected) => {
+                    match self.channel.pick(self) {
+                        Some(picked) => (picked, Admission::IfFree),
+                        None => {
+                            if matches!(next, NextWorker::Misdirected) {
+                                let _ = timeout(MISDIRECTED_PAUSE, pending::<()>()).await;
+                            }
+                            if self.is_outage() {
+                                self.on_outage(attempts);
+                            }
+                            enter(Phase::Connection);
+                            self.channel.wait_for_worker(self, waiter, role, size()).await?;
+                            continue;
                         }
-                        enter(Phase::Connection);
-                        self.channel.wait_for_worker(self, waiter, role, size()).await?;
-                        continue;
                     }
-                },
+                }
             };
             // A worker that was lost together with the previous one must not cost an attempt. A call may also learn of
             // a worker's silence before the snapshot does.

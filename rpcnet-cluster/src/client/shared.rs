@@ -25,11 +25,13 @@ use super::{
     verdicts::find,
     worker_group::Group,
 };
-use crate::{Filter, balance::Worker, discovery::SourceStatus, membership::Time};
+use crate::{Filter, balance::Worker, dial_in::Registry, discovery::SourceStatus, membership::Time};
 
 /// The handle that a client and its channels share. When the last clone is dropped, the client's tasks end.
 pub(super) struct Handle {
     pub(super) shared: Arc<Shared>,
+    /// The registrations, if the workers dial in.
+    pub(super) registry: Option<Registry>,
     pub(super) connections: AbortHandle,
     pub(super) source: AbortHandle,
 }

@@ -1,29 +1,26 @@
 //! The director's side: accepts registrations, and reports their workers.
 
-use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
-
-use parking_lot::Mutex;
-use rpcnet::{
-    __internal::{connection::ConnectionHealth, timing::LogLimit},
-    Context, PeerIdentity, Service,
-};
-use tokio::{
-    sync::Notify,
-    time::{Instant, MissedTickBehavior, interval},
+use std::{
+    fmt,
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
 };
 
-use super::{
-    DialedIn, Director, DirectorServer, LASTING_LEASE,
-    roster::{Entry, Roster},
+use rpcnet::{PeerIdentity, Service};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+
+use super::{DirectorServer, Registry, link::follow_all};
+use crate::{
+    Tags, WorkerInfo, WorkerSink, WorkerSource,
+    discovery::{AnySource, DialedInWorkers, erase, pause_after_update},
 };
-use crate::{NodeId, Tags, WorkerInfo, WorkerSink, WorkerSource};
 
 /// The workers that [dial in](crate::DialIn) to this process, as a [`WorkerSource`].
 ///
 /// Add its [`service`](Self::service) to a server that has
 /// [`with_calls_to_clients`](rpcnet::ServerConfigBuilder::with_calls_to_clients), and pass it to a
-/// [`ClusterClient`](crate::ClusterClient). That client opens no connections, so it only uses the timeout, the message
-/// size and `wait_for_ready` of its configuration.
+/// [`ClusterClient`](crate::ClusterClient). Unless there are [other directors](Self::with_other_directors), that client
+/// opens no connections, so it only uses the timeout, the message size and `wait_for_ready` of its configuration.
 ///
 /// ```
 /// use rpcnet::{ClientConfig, Server, ServerConfig};
@@ -55,7 +52,13 @@ use crate::{NodeId, Tags, WorkerInfo, WorkerSink, WorkerSource};
 /// The server's interceptors see a registration for each connection, and when a worker's metadata changes. Another
 /// process can take a worker's name when the worker has disconnected, drains, or is silent for longer than its calls
 /// stay with it.
-pub struct DialInWorkers(Registry);
+///
+/// On the connection with which it has registered, a worker cannot call a service that this server forwards, unless the
+/// `allow` of that service names the worker.
+pub struct DialInWorkers {
+    registry: Registry,
+    other_directors: Option<AnySource>,
+}
 
 /// A worker's request to register with [`DialInWorkers`].
 #[derive(Debug)]
@@ -69,17 +72,6 @@ pub struct Registration<'a> {
     pub identity: Option<&'a PeerIdentity>,
 }
 
-#[derive(Clone)]
-struct Registry {
-    authorize: Arc<Authorize>,
-    timeout: Option<Duration>,
-    roster: Arc<Mutex<Roster>>,
-    /// Notified after each registration.
-    changed: Arc<Notify>,
-}
-
-type Authorize = dyn Fn(&Registration<'_>) -> Result<Tags, String> + Send + Sync;
-
 impl DialInWorkers {
     /// Creates a source without workers.
     ///
@@ -88,8 +80,40 @@ impl DialInWorkers {
     /// twice a second for each registered worker, so that a refusal removes it. [`Context::current`] is then that of
     /// the worker's last registration, with its metadata. The function must not block.
     pub fn new(authorize: impl Fn(&Registration<'_>) -> Result<Tags, String> + Send + Sync + 'static) -> Self {
-        let authorize = Arc::new(authorize);
-        Self(Registry { authorize, timeout: None, roster: Arc::default(), changed: Arc::default() })
+        Self { registry: Registry::new(Box::new(authorize)), other_directors: None }
+    }
+
+    /// Shares the workers with the directors of `source`, which may include this one. Use this if each worker reaches
+    /// only one director, as behind a load balancer.
+    ///
+    /// The [`ClusterClient`](crate::ClusterClient) then lists and calls the workers of all directors, with at most one
+    /// more hop. It connects to the other directors with its own configuration, so that needs a certificate. `names` has
+    /// the patterns for the certificates of directors, as [`PeerIdentity::has_name`] describes them. Only these may read
+    /// the list of workers, and make a call for a user at a worker of this director.
+    ///
+    /// Each director must `forward` the workers' services to a channel of that client. A call from another director goes
+    /// to the worker that it names: neither the route function nor the authentication hook runs again. `allow` and the
+    /// interceptors apply to it, and see the certificate of that director.
+    ///
+    /// The first calls wait until each director has answered or failed, for at most 2 s. The workers of another director
+    /// share 8 connections to it, each with the limits of its server.
+    ///
+    /// ```no_run
+    /// use rpcnet_cluster::{DialInWorkers, DnsWorkers};
+    ///
+    /// let workers = DialInWorkers::new(|worker| Ok(worker.tags.clone()))
+    ///     .with_other_directors(DnsWorkers::new("control-headless:7443")?, ["control"]);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    #[must_use]
+    pub fn with_other_directors(
+        mut self,
+        source: impl WorkerSource,
+        names: impl IntoIterator<Item: Into<String>>,
+    ) -> Self {
+        *self.registry.directors() = names.into_iter().map(Into::into).collect();
+        self.other_directors = Some(erase(source));
+        self
     }
 
     /// Sets how long a worker stays listed while it is silent, or after its connection has ended (from 300 ms to 1 h).
@@ -101,106 +125,71 @@ impl DialInWorkers {
     /// only need that setting.
     #[must_use]
     pub fn with_timeout(mut self, timeout: Duration) -> Self {
-        self.0.timeout = Some(timeout.clamp(TIMEOUT_MIN, TIMEOUT_MAX));
+        self.registry.timeout = Some(timeout.clamp(TIMEOUT_MIN, TIMEOUT_MAX));
         self
     }
 
-    /// Returns the service `rpcnet.cluster.Director`, which workers call to register.
+    /// Returns the service `rpcnet.cluster.Director`, which workers call to register, and other directors to list them.
     pub fn service(&self) -> impl Service + use<> {
-        DirectorServer::new(self.0.clone())
-    }
-}
-
-impl Director for Registry {
-    async fn register(
-        &self,
-        name: String,
-        run: u64,
-        connection: u64,
-        tags: BTreeMap<String, String>,
-    ) -> Result<u64, String> {
-        let call = Context::current();
-        let Some((call, caller)) = call.as_ref().and_then(|call| Some((call, call.caller()?))) else {
-            return Err("the director cannot call its clients: its server needs `with_calls_to_clients`".into());
-        };
-        let id = NodeId::new(&name).map_err(|error| format!("invalid name: {error}"))?;
-        let tags = Tags::from_map(&tags).map_err(|error| format!("invalid tags: {error}"))?;
-        // The first registration can overtake the hello frames of the other direction.
-        let Some(health) = caller.wait_for_connection(|_| {}).await.map(|link| Arc::clone(link.health())) else {
-            return Err("the connection is closing".into());
-        };
-        let identity = call.peer_identity();
-        let granted = (self.authorize)(&Registration { name: &name, tags: &tags, identity });
-        let addr = caller.peer_addr();
-        let worker = WorkerInfo { generation: run, dialed_in: Some(DialedIn(caller)), ..WorkerInfo::new(id, addr) };
-        let registered = match granted {
-            Ok(granted) => {
-                self.apply_timeout(&health);
-                let worker = WorkerInfo { tags: granted, ..worker };
-                let entry =
-                    Entry { worker, claimed_tags: tags, call: call.clone(), connection, health, ended_at: None };
-                self.roster.lock().register(entry)
-            }
-            Err(reason) => {
-                self.roster.lock().remove(&worker);
-                Err(reason)
-            }
-        };
-        self.changed.notify_one();
-        registered.map(|()| LASTING_LEASE.as_millis() as u64)
-    }
-}
-
-impl Registry {
-    fn apply_timeout(&self, health: &ConnectionHealth) {
-        static LOG: LogLimit = LogLimit::new();
-        let Some(timeout) = self.timeout else { return };
-        health.set_tolerance(timeout);
-        if let Some(silence_timeout) = health.silence_timeout().filter(|limit| *limit < timeout)
-            && let Some(suppressed) = LOG.next_line("a silent worker is disconnected before its timeout")
-        {
-            let advice = "a silent worker is disconnected before its timeout: set `with_silence_timeout` on the server";
-            tracing::warn!(?timeout, ?silence_timeout, suppressed, "{advice}");
-        }
-    }
-
-    fn review(&self) {
-        let authorize = |entry: &Entry| {
-            let name = entry.worker.id.as_str();
-            let registration = Registration { name, tags: &entry.claimed_tags, identity: entry.call.peer_identity() };
-            entry.call.enter(|| (self.authorize)(&registration))
-        };
-        self.roster.lock().review(authorize, self.timeout, Instant::now());
+        DirectorServer::new(self.registry.clone())
     }
 }
 
 impl WorkerSource for DialInWorkers {
     async fn run(self, sink: WorkerSink) {
-        let registry = self.0;
-        let mut reviews = interval(REVIEW_INTERVAL);
-        reviews.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut reported = None::<Vec<WorkerInfo>>;
-        loop {
-            tokio::select! {
-                () = registry.changed.notified() => {}
-                _ = reviews.tick() => registry.review(),
-            }
-            let roster = registry.roster.lock();
-            let workers = || roster.workers(registry.timeout.is_none());
-            if reported.as_ref().is_some_and(|reported| workers().eq(reported)) {
-                continue;
-            }
-            let workers = reported.insert(workers().cloned().collect());
+        let Self { registry, other_directors } = self;
+        let Some((source, config)) = other_directors.zip(sink.status.config.get()) else {
+            return report(&registry, &sink, || true).await;
+        };
+        let (directors, known) = WorkerSink::with_status(registry.source_of_directors());
+        let (has_list, waits_until) = (AtomicBool::new(false), Instant::now() + START_TIME_MAX);
+        let on_listed = || {
+            has_list.store(true, Ordering::Relaxed);
+            registry.notify();
+        };
+        let is_ready =
+            || has_list.load(Ordering::Relaxed) && registry.directory().is_complete() || Instant::now() >= waits_until;
+        tokio::join!(
+            source(directors),
+            follow_all(&registry, known, config, on_listed),
+            report(&registry, &sink, is_ready)
+        );
+    }
+
+    fn registry(&self) -> Option<DialedInWorkers> {
+        Some(DialedInWorkers(self.registry.clone()))
+    }
+}
+
+/// Reports each change of the workers to `sink`, once the director `is_ready`. Never returns.
+async fn report(registry: &Registry, sink: &WorkerSink, is_ready: impl Fn() -> bool) {
+    let mut reviews = interval(REVIEW_INTERVAL);
+    reviews.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut reported = None::<Vec<WorkerInfo>>;
+    loop {
+        tokio::select! {
+            () = registry.changed() => {}
+            _ = reviews.tick() => registry.review(),
+        }
+        if let Some(workers) = registry.update(reported.as_deref()).filter(|_| reported.is_some() || is_ready()) {
+            let workers = reported.insert(workers);
             if workers.is_empty() { sink.set_empty("no worker has dialed in") } else { sink.set(workers.clone()) }
+        }
+        let pause = pause_after_update(reported.as_ref().map_or(0, Vec::len));
+        if !pause.is_zero() {
+            sleep(pause).await;
         }
     }
 }
 
 impl fmt::Debug for DialInWorkers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("DialInWorkers").field("timeout", &self.0.timeout).finish_non_exhaustive()
+        f.debug_struct("DialInWorkers").field("timeout", &self.registry.timeout).finish_non_exhaustive()
     }
 }
+
+/// How long a new director waits for the lists of the others.
+const START_TIME_MAX: Duration = Duration::from_secs(2);
 
 const TIMEOUT_MIN: Duration = Duration::from_millis(300);
 const TIMEOUT_MAX: Duration = Duration::from_hours(1);

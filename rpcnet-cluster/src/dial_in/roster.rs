@@ -5,6 +5,10 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use rpcnet::{__internal::connection::ConnectionHealth, Context, ErrorKind, Executed, RpcError};
 use tokio::time::Instant;
 
+use super::{
+    directory::{Candidate, Directory},
+    report::{Presence, Report},
+};
 use crate::{NodeId, Tags, WorkerInfo};
 
 /// A worker's registration on one connection.
@@ -15,13 +19,58 @@ pub(super) struct Entry {
     /// The context of the call that has registered the worker.
     pub(super) call: Context,
     /// The worker's number for the connection.
-    pub(super) connection: u64,
-    pub(super) health: Arc<ConnectionHealth>,
+    connection: u64,
+    health: Arc<ConnectionHealth>,
     /// When the end of the connection was noticed.
-    pub(super) ended_at: Option<Instant>,
+    ended_at: Option<Instant>,
+    /// `None` unless the worker has a newer connection to another director.
+    doubt: Option<Doubt>,
+}
+
+/// The reason to suspect that a connection is half open.
+struct Doubt {
+    /// The worker's number for the newer connection.
+    rival: u64,
+    /// The value of [`ConnectionHealth::times_heard`] when that one was reported.
+    times_heard: u32,
 }
 
 impl Entry {
+    pub(super) fn new(
+        worker: WorkerInfo,
+        claimed_tags: Tags,
+        call: Context,
+        connection: u64,
+        health: Arc<ConnectionHealth>,
+    ) -> Self {
+        Self { worker, claimed_tags, call, connection, health, ended_at: None, doubt: None }
+    }
+
+    pub(super) fn candidate(&self) -> Candidate<'_> {
+        let is_near = self.doubt.as_ref().is_none_or(|doubt| doubt.times_heard != self.health.times_heard());
+        Candidate { worker: &self.worker, presence: Presence::of(&self.health), is_near, number: self.connection }
+    }
+
+    pub(super) fn report(&self) -> (String, Report) {
+        let WorkerInfo { id, generation, addr, tags, .. } = &self.worker;
+        let tags = tags.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        let presence = Presence::of(&self.health);
+        (id.as_str().to_owned(), Report { run: *generation, connection: self.connection, addr: *addr, tags, presence })
+    }
+
+    /// Reacts to the best report that other directors have of this name.
+    fn compare_with(&mut self, rival: Candidate<'_>) {
+        if rival.presence != Presence::Answers {
+            return;
+        }
+        if rival.worker.generation > self.worker.generation {
+            self.dismiss(NAME_TAKEN);
+        } else if rival.number > self.doubt.as_ref().map_or(self.connection, |doubt| doubt.rival) {
+            self.doubt = Some(Doubt { rival: rival.number, times_heard: self.health.times_heard() });
+            self.health.probe();
+        }
+    }
+
     /// Makes the worker reconnect, so that it learns why it is refused. Its calls in flight complete.
     fn dismiss(&self, reason: &str) {
         let message = format!("the worker is no longer registered: {reason}");
@@ -34,9 +83,14 @@ impl Entry {
     }
 }
 
-/// The registrations for each name. A worker has several if it reaches the director by several addresses.
+/// The workers that have dialed in to this director.
 #[derive(Default)]
-pub(super) struct Roster(BTreeMap<NodeId, Vec<Entry>>);
+pub(super) struct Roster {
+    /// A worker has several registrations if it reaches the director by several addresses.
+    entries: BTreeMap<NodeId, Vec<Entry>>,
+    /// The connections that can have calls, also after their registrations have ended.
+    connections: BTreeMap<NodeId, Vec<Arc<ConnectionHealth>>>,
+}
 
 impl Roster {
     /// Adds or renews a registration.
@@ -45,11 +99,8 @@ impl Roster {
     ///
     /// Returns the reason for refusing it.
     pub(super) fn register(&mut self, new: Entry) -> Result<(), String> {
-        let has_connection = |entry: &Entry| entry.worker.dialed_in == new.worker.dialed_in;
-        if self.0.values().flatten().any(|entry| has_connection(entry) && entry.worker.id != new.worker.id) {
-            return Err("this connection has registered a worker with another name".into());
-        }
-        let entries = self.0.entry(new.worker.id.clone()).or_default();
+        let has_connection = |entry: &Entry| entry.worker.lent == new.worker.lent;
+        let entries = self.entries.entry(new.worker.id.clone()).or_default();
         entries.retain(|entry| entry.health.is_open() && !has_connection(entry));
         let is_other_run = |entry: &Entry| entry.worker.generation != new.worker.generation;
         if let Some(holder) = entries.iter().find(|entry| is_other_run(entry) && !entry.health.is_overdue()) {
@@ -58,14 +109,37 @@ impl Roster {
             return Err(NAME_TAKEN.into());
         }
         entries.extract_if(.., |entry| is_other_run(entry)).for_each(|entry| entry.dismiss(NAME_TAKEN));
+        let connections = self.connections.entry(new.worker.id.clone()).or_default();
+        connections.retain(|known| !Arc::ptr_eq(known, &new.health));
+        connections.push(Arc::clone(&new.health));
         entries.push(new);
         Ok(())
     }
 
     /// Removes the registration of a connection whose renewal was refused.
     pub(super) fn remove(&mut self, worker: &WorkerInfo) {
-        if let Some(entries) = self.0.get_mut(&worker.id) {
-            entries.retain(|entry| entry.worker.dialed_in != worker.dialed_in);
+        if let Some(entries) = self.entries.get_mut(&worker.id) {
+            entries.retain(|entry| entry.worker.lent != worker.lent);
+        }
+    }
+
+    /// Removes a worker, and closes its connections.
+    pub(super) fn disconnect(&mut self, name: &NodeId) {
+        self.entries.remove(name);
+        let reason = RpcError::of_channel(ErrorKind::Connection, Executed::Maybe, format!("{name} was disconnected"));
+        self.connections.remove(name).iter().flatten().for_each(|connection| connection.abort(reason.clone()));
+    }
+
+    pub(super) fn probe(&self, name: &NodeId) {
+        self.entries.get(name).into_iter().flatten().for_each(|entry| entry.health.probe());
+    }
+
+    /// Probes the workers that may have moved to another director, and dismisses those whose name is held there.
+    pub(super) fn compare_with(&mut self, others: &Directory) {
+        for (name, entries) in &mut self.entries {
+            if let Some(rival) = others.best(name) {
+                entries.iter_mut().for_each(|entry| entry.compare_with(rival));
+            }
         }
     }
 
@@ -85,23 +159,26 @@ impl Roster {
             let granted = authorize(entry).inspect_err(|reason| entry.dismiss(reason));
             granted.map(|tags| entry.worker.tags = tags).is_ok()
         };
-        self.0.retain(|_, entries| {
+        self.entries.retain(|_, entries| {
             entries.retain_mut(stays);
             !entries.is_empty()
+        });
+        self.connections.retain(|_, connections| {
+            connections.retain(|connection| !connection.has_ended());
+            !connections.is_empty()
         });
     }
 
     /// Returns each worker with its best connection: the newest one that answers.
-    pub(super) fn workers(&self, lists_overdue: bool) -> impl Iterator<Item = &WorkerInfo> {
-        self.0.values().filter_map(move |entries| {
+    pub(super) fn workers(&self, lists_overdue: bool) -> impl Iterator<Item = &Entry> {
+        self.entries.values().filter_map(move |entries| {
             let listed = entries.iter().filter(|entry| lists_overdue || !entry.health.is_overdue());
-            let best = listed.max_by_key(|entry| (entry.health.is_open(), !entry.health.is_silent(), entry.connection));
-            best.map(|entry| &entry.worker)
+            listed.max_by_key(|entry| (entry.health.is_open(), !entry.health.is_silent(), entry.connection))
         })
     }
 }
 
-const NAME_TAKEN: &str =
+pub(super) const NAME_TAKEN: &str =
     "another worker has this name, or its previous process is still connected: give each worker its own name";
 
 /// The time for a worker to reconnect and register, without its round trips.

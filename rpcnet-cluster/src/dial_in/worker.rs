@@ -8,7 +8,7 @@ use std::{
     fmt,
     future::pending,
     sync::{
-        Arc,
+        Arc, Weak,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -18,6 +18,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use rpcnet::{
     __internal::{
+        connection::Connection,
         random::random,
         timing::{Backoff, LogLimit},
     },
@@ -27,11 +28,14 @@ use tokio::{sync::Notify, task::JoinSet, time::sleep};
 
 use super::{
     DirectorClient,
+    accepted::{Acceptance, Accepted, Directors},
     addresses::{Addresses, Tasks},
 };
 use crate::{
-    ConfigError, NodeId, Tags, WorkerInfo, WorkerSink, WorkerSource, change_log::log_change, client::unit,
-    discovery::SourceStatus,
+    ConfigError, NodeId, Tags, WorkerInfo, WorkerSink, WorkerSource,
+    change_log::log_change,
+    client::unit,
+    discovery::{AnySource, SourceStatus, erase},
 };
 
 /// Makes a server a worker of directors that cannot connect to it, for example because it is behind a NAT.
@@ -47,7 +51,7 @@ pub struct DialIn {
     tags: BTreeMap<String, String>,
     metadata: CurrentMetadata,
     directors: Vec<Target>,
-    source: Option<Box<dyn FnOnce(WorkerSink) -> BoxFuture<'static, ()> + Send>>,
+    source: Option<AnySource>,
 }
 
 type CurrentMetadata = Box<dyn Fn() -> Metadata + Send + Sync>;
@@ -93,18 +97,21 @@ impl DialIn {
 
     /// Sets a source of further directors, such as a service registry.
     pub fn with_directors(mut self, source: impl WorkerSource) -> Self {
-        self.source = Some(Box::new(|sink| Box::pin(source.run(sink))));
+        self.source = Some(erase(source));
         self
     }
 
-    /// Offers the services of `server` to the directors, until it stops. Returns at once.
+    /// Offers the services of `server` to the directors, until it stops. Returns at once, with the [`Directors`] that the
+    /// worker can call.
     ///
     /// # Errors
     ///
     /// Returns an error if the name, a tag or the address of a director is invalid, or if there is no director.
-    pub fn start(self, server: &Server) -> Result<(), ConfigError> {
+    pub fn start(self, server: &Server) -> Result<Directors, ConfigError> {
         let look_up: LookUp = Box::new(|name, config| Box::pin(async move { name.each_address(&config).await }));
-        self.start_with(server, look_up).map(drop)
+        let config = self.config.clone();
+        let status = self.start_with(server, look_up)?;
+        Ok(Directors::new(&status.accepted, server.monitor(), config))
     }
 
     fn start_with(self, server: &Server, look_up: LookUp) -> Result<Arc<Status>, ConfigError> {
@@ -165,8 +172,7 @@ struct Worker {
 
 #[derive(Default)]
 struct Status {
-    /// The task for each director that has accepted the worker holds a clone.
-    accepted: Arc<()>,
+    accepted: Accepted,
     last_failure: Mutex<Option<String>>,
     source: Arc<SourceStatus>,
     /// The number for the next connection.
@@ -175,7 +181,7 @@ struct Status {
 
 impl Status {
     fn check(&self) -> Result<(), String> {
-        if Arc::strong_count(&self.accepted) > 1 {
+        if self.accepted.count() > 0 {
             return Ok(());
         }
         let reason = self.last_failure.lock().clone().or_else(|| self.source.problem());
@@ -219,11 +225,12 @@ impl Worker {
             client = self.connect(&target, &addresses) => client,
             () = self.server.draining() => return pending().await,
         };
+        let mut acceptance = None;
         tokio::select! {
-            () = self.register_on_each_connection(&target, &client, &addresses) => {}
+            () = self.register_on_each_connection(&target, &client, &addresses, &mut acceptance) => {}
             () = self.server.draining() => {}
         }
-        // The client stays alive for the calls in flight.
+        // The client stays alive for the calls in flight, which may call the director.
         pending().await
     }
 
@@ -255,7 +262,13 @@ impl Worker {
         }
     }
 
-    async fn register_on_each_connection(&self, target: &Target, client: &Client, addresses: &Addresses) {
+    async fn register_on_each_connection(
+        &self,
+        target: &Target,
+        client: &Client,
+        addresses: &Addresses,
+        acceptance: &mut Option<Acceptance>,
+    ) {
         let mut backoff = self.config.backoff_within(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
         let on_failure = |error: &RpcError| {
             addresses.on_unreachable(target);
@@ -266,26 +279,33 @@ impl Worker {
             addresses.on_connected(target);
             let drained = connection.drained();
             // A draining connection closes when its last reference is dropped.
-            drop(connection);
+            let connection = Arc::downgrade(&{ connection });
             tokio::select! {
                 biased;
                 reason = drained => *self.status.last_failure.lock() = Some(format!("{target}: {reason}")),
-                () = self.stay_registered(target, client, &mut backoff) => {}
+                () = self.stay_registered(target, (client, &connection), &mut backoff, acceptance) => {}
             }
+            *acceptance = None;
             addresses.request_refresh();
         }
     }
 
     /// Registers on the current connection, and again when the metadata changes. Never returns.
-    async fn stay_registered(&self, target: &Target, client: &Client, backoff: &mut Backoff) {
+    async fn stay_registered(
+        &self,
+        target: &Target,
+        (client, connection): (&Client, &Weak<Connection>),
+        backoff: &mut Backoff,
+        accepted: &mut Option<Acceptance>,
+    ) {
         let number = self.status.connections.fetch_add(1, Ordering::Relaxed);
-        let mut accepted = None;
         loop {
             let metadata = (self.metadata)();
             let director = DirectorClient::new(client.clone()).with_metadata(metadata.clone());
             match director.register(self.name.clone(), self.run, number, self.tags.clone()).await {
                 Ok(_) => {
-                    if accepted.replace(Arc::clone(&self.status.accepted)).is_none() {
+                    if accepted.is_none() {
+                        *accepted = Some(self.status.accepted.add(number, connection));
                         log_change!(INFO, "registered with a director", director = %target, worker = self.name);
                     }
                     backoff.reset();

@@ -48,6 +48,24 @@ pub trait WorkerSource: Send + 'static {
     fn chosen_strategy(&self) -> Option<crate::LoadBalancingStrategy> {
         None
     }
+
+    /// Returns the registrations, if the workers dial in.
+    #[doc(hidden)]
+    fn registry(&self) -> Option<DialedInWorkers> {
+        None
+    }
+}
+
+/// The registrations of [`DialInWorkers`](crate::DialInWorkers). Other crates cannot name this type.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct DialedInWorkers(pub(crate) crate::dial_in::Registry);
+
+/// A source of any type, which has not started.
+pub(crate) type AnySource = Box<dyn FnOnce(WorkerSink) -> futures::future::BoxFuture<'static, ()> + Send>;
+
+pub(crate) fn erase(source: impl WorkerSource) -> AnySource {
+    Box::new(|sink| Box::pin(source.run(sink)))
 }
 
 /// Returns the pause after an update that has visited all `workers`. Changes within it are applied together, so a large

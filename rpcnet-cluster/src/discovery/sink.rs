@@ -10,6 +10,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use rpcnet::ClientConfig;
 use tokio::{
     sync::{Notify, watch},
     time::{sleep, timeout},
@@ -21,7 +22,7 @@ use crate::{ClusterMembership, View, balance::WorkerInfo, node_state::NodeState}
 #[derive(Debug)]
 pub struct WorkerSink {
     workers: watch::Sender<Option<Vec<WorkerInfo>>>,
-    status: Arc<SourceStatus>,
+    pub(crate) status: Arc<SourceStatus>,
 }
 
 /// The state that a source shares with its client, apart from the workers.
@@ -35,6 +36,8 @@ pub(crate) struct SourceStatus {
     reported: AtomicU64,
     /// Notified when `reported` has changed, which the list of workers may not have.
     pub(crate) has_reported: Notify,
+    /// The settings of the client.
+    pub(crate) config: OnceLock<ClientConfig>,
 }
 
 impl fmt::Debug for SourceStatus {

@@ -35,6 +35,8 @@ pub struct Filter {
     worker: Option<Arc<str>>,
     /// Whether the filter's group has all matching workers, even if the client uses a subset.
     pub(crate) ignores_subset: bool,
+    /// Whether the calls come from another director, so that they must not go to a third one.
+    pub(crate) is_for_director: bool,
 }
 
 /// The reason why a [`Filter`] is invalid.
@@ -102,13 +104,18 @@ impl Filter {
         Self { worker: Some(id.into()), ..Self::default() }
     }
 
+    /// Returns the filter for a worker that another director has named.
+    pub(crate) fn of_named_worker(id: &str) -> Self {
+        Self { is_for_director: true, ..Self::of_worker(id) }
+    }
+
     /// Returns the id of the only worker that matches, if that is the whole filter.
     pub(crate) fn only_worker(&self) -> Option<&str> {
         self.worker.as_deref().filter(|_| self.terms.is_empty())
     }
 
     pub(crate) fn matches_worker(&self, worker: &Worker) -> bool {
-        self.matches_node(worker.id(), worker.tags())
+        self.matches_node(worker.id(), worker.tags()) && !(self.is_for_director && worker.info().is_behind_director())
     }
 
     pub(crate) fn matches_node(&self, id: &NodeId, tags: &Tags) -> bool {

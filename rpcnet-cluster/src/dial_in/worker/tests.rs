@@ -127,7 +127,7 @@ async fn second_and_unused_addresses_cause_no_failure() {
     let change = async {
         setup.barrier.wait().await;
         setup.answer(&[unused, first, second]).await;
-        until(|| Arc::strong_count(&setup.status.accepted) == 3).await;
+        until(|| setup.status.accepted.count() == 2).await;
         assert_serves(&channel).await;
         setup.barrier.wait().await;
         Ok(())
