@@ -22,6 +22,7 @@
 
 mod announcement;
 mod budget;
+mod byte_stream;
 mod cause;
 mod context;
 mod credentials;
@@ -71,6 +72,7 @@ pub(crate) mod reflection {
     pub(crate) mod internal;
 }
 
+pub use byte_stream::ByteStream;
 pub use context::{Context, ScopedFuture};
 pub use credentials::{Credentials, HttpRequest};
 pub use disclosure::SendErrorTexts;

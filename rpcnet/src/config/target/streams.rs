@@ -103,11 +103,11 @@ impl Default for ProcessSlot {
 }
 
 type Open = dyn Fn(&ProcessSlot) -> Opening + Send + Sync;
-type Opening = BoxFuture<'static, io::Result<Pin<Box<dyn ByteStream>>>>;
+type Opening = BoxFuture<'static, io::Result<Pin<Box<dyn OpenedStream>>>>;
 
-pub(crate) trait ByteStream: AsyncRead + AsyncWrite + Send {}
+pub(crate) trait OpenedStream: AsyncRead + AsyncWrite + Send {}
 
-impl<S: AsyncRead + AsyncWrite + Send> ByteStream for S {}
+impl<S: AsyncRead + AsyncWrite + Send> OpenedStream for S {}
 
 impl Opener {
     pub(crate) fn call(&self) -> Opening {
