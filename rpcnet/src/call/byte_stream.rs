@@ -20,7 +20,8 @@ use futures::{
 };
 use tokio::io::{AsyncBufRead, AsyncRead, AsyncWrite, ReadBuf};
 
-use self::unsent::{Items, Marker, Shared};
+pub use self::unsent::WrittenBytes;
+use self::unsent::{Marker, Shared};
 use super::{CallError, Context, Streaming, debug_fields, handler_error::io_error::of_failed_call};
 use crate::{
     ErrorKind, Executed, RpcError,
@@ -72,8 +73,8 @@ use crate::{
 /// # Directions
 ///
 /// The two directions are independent: a write waits only for the other end's reads, and `shutdown` closes only the
-/// writing direction. Data is sent without a flush. `flush` and `shutdown` wait until the call has taken the data, which
-/// does not mean that it has arrived. [`ByteStream::finish`] waits for the other end.
+/// writing direction. Data is sent without a flush. `flush` and `shutdown` wait until the call has taken the data,
+/// which does not mean that it has arrived. [`ByteStream::finish`] waits for the other end.
 ///
 /// # Errors
 ///
@@ -155,22 +156,22 @@ impl ByteStream {
     /// # Cancel safety
     ///
     /// Dropping the future cancels the call.
-    pub async fn open<F, S, E, Refusal>(call: impl FnOnce(BoxStream<'static, Bytes>) -> F) -> Result<Self, Refusal>
+    pub async fn open<F, S, E, Refusal>(call: impl FnOnce(WrittenBytes) -> F) -> Result<Self, Refusal>
     where
         F: Future<Output = Result<S, Refusal>>,
         S: Stream<Item = Result<Bytes, CallError<E>>> + Send + 'static,
         E: fmt::Debug + Send + Sync + 'static,
     {
         let shared = Arc::<Shared>::default();
-        let responses = call(Items::new(&shared).boxed()).await?;
+        let responses = call(WrittenBytes::new(&shared)).await?;
         Ok(Self::new(Role::Caller, shared, responses.map(|item| item.map_err(Failure::of_response)).boxed()))
     }
 
     /// Runs `handler` with the handler's end, and returns the stream of responses for the method to return.
     ///
     /// `handler` runs as a task in the call's [`Context`], so that it can read while its responses wait for the caller.
-    /// It is dropped when the call is cancelled. Its error or panic fails the call. If it returns `Ok`, its data is sent
-    /// and its direction is shut down.
+    /// It is dropped when the call is cancelled. Its error or panic fails the call. If it returns `Ok`, its data is
+    /// sent and its direction is shut down.
     ///
     /// `handler` may also pass the stream to another task, as `Server::serve_stream` does. The call then lasts until
     /// that task drops the stream, which must shut it down first.
@@ -206,7 +207,7 @@ impl ByteStream {
         E: Send + 'static,
     {
         let shared = Arc::<Shared>::default();
-        let items = Items::new(&shared);
+        let items = WrittenBytes::new(&shared);
         let received = requests.map(|item| item.map_err(Failure::Call)).boxed();
         let running = handler(Self::new(Role::Handler, Arc::clone(&shared), received));
         let task = async move {
@@ -302,7 +303,7 @@ impl ByteStream {
 
 /// Returns a handler's items, and then its error. Dropping `handler` must stop it.
 fn responses<E: Send + 'static>(
-    mut items: Items,
+    mut items: WrittenBytes,
     handler: impl Future<Output = Result<(), E>> + Send + Unpin + 'static,
 ) -> BoxStream<'static, Result<Bytes, E>> {
     let mut handler = handler.fuse();

@@ -72,7 +72,7 @@ pub(crate) mod reflection {
     pub(crate) mod internal;
 }
 
-pub use byte_stream::ByteStream;
+pub use byte_stream::{ByteStream, WrittenBytes};
 pub use context::{Context, ScopedFuture};
 pub use credentials::{Credentials, HttpRequest};
 pub use disclosure::SendErrorTexts;

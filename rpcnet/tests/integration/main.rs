@@ -21,6 +21,8 @@ mod both_directions;
 mod budget;
 mod bulk;
 mod busy_runtime;
+#[cfg(all(feature = "simulation", feature = "tcp"))]
+mod byte_streams;
 mod call_errors;
 mod call_permits;
 mod calls;

@@ -14,13 +14,15 @@ use bytes::Bytes;
 use futures::{Stream, task::AtomicWaker};
 use parking_lot::Mutex;
 
+use crate::call::debug_fields;
+
 /// The state that a byte stream shares with its call. As a waker, it wakes the reader and the writer.
 #[derive(Default)]
 pub(super) struct Shared {
     pub(super) unsent: Mutex<Unsent>,
     pub(super) reader: AtomicWaker,
     pub(super) writer: AtomicWaker,
-    /// The task that polls [`Items`].
+    /// The task that polls [`WrittenBytes`].
     sender: AtomicWaker,
 }
 
@@ -71,7 +73,8 @@ impl Unsent {
 }
 
 impl Shared {
-    /// Queues the start of `data`, which must not be empty. Returns `None` if the queue is full or the call has stopped.
+    /// Queues the start of `data`, which must not be empty. Returns `None` if the queue is full or the call has
+    /// stopped.
     pub(super) fn write(&self, data: &[u8]) -> io::Result<Option<usize>> {
         let mut unsent = self.unsent.lock();
         if unsent.marker != Marker::Absent {
@@ -117,11 +120,12 @@ impl Wake for Shared {
     }
 }
 
-/// The items that a call sends. They end after the marker, or when a handler has dropped its end. Even then, the task
-/// is woken by a later marker or drop.
-pub(super) struct Items(Arc<Shared>);
+/// The data that is written to a [`ByteStream`](super::ByteStream), as the stream of items that its call sends.
+pub struct WrittenBytes(Arc<Shared>);
 
-impl Items {
+debug_fields!(WrittenBytes {});
+
+impl WrittenBytes {
     pub(super) fn new(shared: &Arc<Shared>) -> Self {
         Self(Arc::clone(shared))
     }
@@ -131,10 +135,11 @@ impl Items {
     }
 }
 
-impl Stream for Items {
+impl Stream for WrittenBytes {
     type Item = Bytes;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Option<Bytes>> {
+        // A handler's task must also be woken after the last item, because its call lasts until the release.
         self.0.sender.register(cx.waker());
         let mut unsent = self.0.unsent.lock();
         let item = match unsent.items.pop_front() {
@@ -155,7 +160,7 @@ impl Stream for Items {
     }
 }
 
-impl Drop for Items {
+impl Drop for WrittenBytes {
     fn drop(&mut self) {
         let mut unsent = self.0.unsent.lock();
         unsent.is_stopped = unsent.marker != Marker::Sent;
