@@ -57,7 +57,7 @@ pub use in_process::InProcess;
 
 #[cfg(websocket)]
 pub(crate) use authentication::{Decision, HookError};
-pub(crate) use authentication::{Login, LoginPolicy, Logout, PERMIT_REFLECTION};
+pub(crate) use authentication::{Login, LoginPolicy, Logins, PERMIT_REFLECTION};
 pub(crate) use call_checks::{AdmittedCall, Arrival, CallRequest, count_late_refusal, no_memory};
 pub(crate) use host::Host;
 pub(crate) use local::{Additions, LocalSession};
@@ -119,6 +119,7 @@ impl Gate {
         let origin = Origin {
             identity: share.identity.clone(),
             server: Some(Arc::clone(&host.accounts.life)),
+            logins: Some(Arc::downgrade(&host.hook_runner.logins) as _),
             memory: Some(Arc::downgrade(share) as _),
             ..origin
         };

@@ -3,7 +3,7 @@
 use std::{any::Any, sync::Arc};
 
 use super::{Peer, Server, ServerMonitor};
-use crate::dispatch::Logout;
+use crate::{Context, dispatch::Logins};
 
 impl Server {
     /// Returns the [user](crate::User) of each login that has a value of the type `T`, oldest first. A login belongs
@@ -42,7 +42,27 @@ impl ServerMonitor {
 
     /// Ends the logins of some users, like [`Server::disconnect_users`].
     pub fn disconnect_users<T: Any>(&self, is_affected: impl Fn(&T) -> bool + Send + Sync + 'static) -> usize {
-        let logout: Logout = Arc::new(move |user| user.value.downcast_ref().is_some_and(&is_affected));
-        self.shared.host.hook_runner.logins.end(&logout)
+        self.shared.host.hook_runner.logins.end(is_affected)
+    }
+}
+
+impl Context {
+    /// Ends the logins of some users at the server of this call, like [`Server::disconnect_users`].
+    ///
+    /// If the caller's own login ends, this call is cancelled too, and the caller gets no response. An
+    /// [`InProcess`](crate::InProcess) call has no server, so the result is 0.
+    ///
+    /// ```
+    /// use rpcnet::Context;
+    ///
+    /// /// Disconnects a user whom the authentication hook no longer accepts.
+    /// fn disconnect(name: String) -> usize {
+    ///     Context::current().map_or(0, |call| call.disconnect_users(move |user: &String| *user == name))
+    /// }
+    /// # assert_eq!(disconnect("ada".into()), 0);
+    /// ```
+    pub fn disconnect_users<T: Any>(&self, is_affected: impl Fn(&T) -> bool + Send + Sync + 'static) -> usize {
+        let logins = self.logins().and_then(|logins| logins.downcast::<Logins>().ok());
+        logins.map_or(0, |logins| logins.end(is_affected))
     }
 }

@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 use futures::future::BoxFuture;
 use tokio::{runtime::Handle, task::JoinSet, time::timeout};
 
-pub(crate) use registry::{Login, Logins, Logout};
+pub(crate) use registry::{Login, Logins};
 
 use crate::{
     Credentials, ErrorKind, Executed, PeerIdentity, RpcError, User,

@@ -1,6 +1,6 @@
 //! Lists the logins of a server, so that a logout or their expiry can end them.
 
-use std::{collections::BTreeMap, future::pending, mem, sync::Arc};
+use std::{any::Any, collections::BTreeMap, future::pending, mem, sync::Arc};
 
 use parking_lot::Mutex;
 use tokio::time::sleep_until;
@@ -8,7 +8,7 @@ use tokio::time::sleep_until;
 use crate::User;
 
 /// Selects the users whose logins must end.
-pub(crate) type Logout = Arc<dyn Fn(&User) -> bool + Send + Sync>;
+type Logout = Arc<dyn Fn(&User) -> bool + Send + Sync>;
 
 enum State {
     /// The hook runs, and these logouts have happened since its start.
@@ -60,12 +60,13 @@ impl Logins {
         self.snapshot().iter().filter_map(|login| login.lock().user()).collect()
     }
 
-    /// Ends the selected logins, and returns their number.
-    pub(crate) fn end(&self, logout: &Logout) -> usize {
+    /// Ends the logins whose user has a value that satisfies `is_affected`, and returns their number.
+    pub(crate) fn end<T: Any>(&self, is_affected: impl Fn(&T) -> bool + Send + Sync + 'static) -> usize {
+        let logout: Logout = Arc::new(move |user| user.value.downcast_ref().is_some_and(&is_affected));
         let mut ended = 0;
         for login in self.snapshot() {
             // The application's function runs without a lock.
-            let user = login.lock().user_or_defer(logout);
+            let user = login.lock().user_or_defer(&logout);
             if user.is_some_and(|user| logout(&user)) {
                 login.lock().end();
                 ended += 1;
