@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use futures::future::join_all;
+use futures::{Stream, StreamExt, stream::FuturesUnordered};
 use rpcnet::{__internal::timing::timeout_at, RpcError};
 use tokio::time::Instant;
 
@@ -39,15 +39,56 @@ impl ClusterChannel {
     /// Dropping the future cancels the calls that have not ended.
     pub async fn broadcast<F: Future>(
         &self,
-        mut call: impl FnMut(Self) -> F,
+        call: impl FnMut(Self) -> F,
     ) -> Result<Vec<(NodeId, F::Output)>, RpcError> {
+        let calls = self.broadcast_stream(call).await?;
+        let mut results: Vec<_> = calls.collect().await;
+        results.sort_by(|(first, _), (second, _)| first.as_str().cmp(second.as_str()));
+        Ok(results)
+    }
+
+    /// Runs `call` for all matching workers like [`broadcast`](Self::broadcast), and yields each worker's result as it
+    /// arrives.
+    ///
+    /// The calls make progress while the stream is polled. Dropping it cancels the calls that have not ended. The
+    /// stream does not borrow the channel, so a handler can return it if `call` is a `move` closure.
+    ///
+    /// ```
+    /// # mod model {
+    /// # #[rpcnet::service]
+    /// # pub trait Model {
+    /// #     async fn reload(&self) -> Result<(), String>;
+    /// # }
+    /// # }
+    /// # use model::*;
+    /// use rpcnet::prelude::*;
+    ///
+    /// # async fn example(workers: rpcnet_cluster::ClusterChannel) -> Result<(), RpcError> {
+    /// let mut results = workers.broadcast_stream(|worker| ModelClient::new(worker).reload()).await?;
+    /// while let Some((worker, result)) = results.next().await {
+    ///     println!("{worker}: {result:?}");
+    /// }
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`broadcast`](Self::broadcast).
+    ///
+    /// # Cancel safety
+    ///
+    /// Cancel safe: `call` runs only when the future completes.
+    pub async fn broadcast_stream<F: Future, C: FnMut(Self) -> F>(
+        &self,
+        mut call: C,
+    ) -> Result<impl Stream<Item = (NodeId, F::Output)> + Unpin + use<F, C>, RpcError> {
         let workers = self.matching_workers().await?;
-        let mut calls = Vec::with_capacity(workers.len());
-        for worker in &workers {
-            calls.push(call(Self::new(Arc::clone(self.handle()), Ok(Filter::of_worker(worker.as_str())))));
+        let calls = FuturesUnordered::new();
+        for worker in workers {
+            let result = call(Self::new(Arc::clone(self.handle()), Ok(Filter::of_worker(worker.as_str()))));
+            calls.push(async move { (worker, result.await) });
         }
-        let results = join_all(calls).await;
-        Ok(workers.into_iter().zip(results).collect())
+        Ok(calls)
     }
 
     /// Waits for the source's list, and returns the matching workers, whether they are connected or not.
