@@ -357,6 +357,9 @@ macro_rules! transport_setters {
             /// A simulation with the same seed has the same faults at the same times, but not the same packets: keys,
             /// connection ids and the jitter of reconnecting use the system's random numbers.
             ///
+            /// A server without a port and the clients of `Target::from_streams` need no turmoil. With this setting,
+            /// they work with tokio's paused clock, which would not wait for the server's IO thread.
+            ///
             /// Requires the feature `simulation`.
             #[cfg(feature = "simulation")]
             pub fn with_simulated_network() => connection.settings.simulated_network = true;

@@ -1,5 +1,7 @@
 //! Tests of calls over a cluster.
 
+#[cfg(feature = "simulation")]
+mod agents_in_memory;
 mod close;
 mod concurrency_limits;
 mod connections;

@@ -117,7 +117,9 @@ impl ConnectAttempt<'_> {
         let settings = self.config.settings();
         let chain = carrier.take_certificates();
         let direction = match settings.connection.is_duplex {
-            true => Direction::Offered(ServerCertificate::identity(settings, &chain)),
+            true => Direction::Offered(
+                self.target.server_identity().or_else(|| ServerCertificate::identity(settings, &chain)),
+            ),
             false => Direction::Forward,
         };
         let watch = |permits| watch_certificates(settings, server_name, chain, permits);

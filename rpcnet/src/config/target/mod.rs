@@ -28,7 +28,7 @@ pub(crate) use streams::ProcessSlot;
 #[cfg(tcp)]
 pub(crate) use streams::StreamKind;
 
-use crate::{Carrier, ErrorKind, Executed, RpcError, sys::conversions};
+use crate::{Carrier, ErrorKind, Executed, PeerIdentity, RpcError, sys::conversions};
 
 /// The address of a server: an IP address or a host name, and a port. A scheme chooses the [`Carrier`].
 ///
@@ -114,6 +114,15 @@ impl Target {
         return matches!(self.route, TargetRoute::Stream(_, StreamKind::Plugin));
         #[cfg(not(tcp))]
         return false;
+    }
+
+    /// Returns the names that the program has set for the server of custom streams.
+    pub(crate) fn server_identity(&self) -> Option<PeerIdentity> {
+        #[cfg(tcp)]
+        if let TargetRoute::Stream(opener, _) = &self.route {
+            return opener.server_identity.clone();
+        }
+        None
     }
 
     /// Returns the target for a new client, which has a plugin's process of its own.

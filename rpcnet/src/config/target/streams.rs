@@ -14,6 +14,7 @@ use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{Inner, Target, TargetRoute};
+use crate::PeerIdentity;
 
 impl Target {
     /// Creates the target of a Unix socket, like the text `unix:PATH`. Requires the feature `tcp`.
@@ -47,6 +48,41 @@ impl Target {
         Self::of_kind(StreamKind::Local, name.into(), move |_| open())
     }
 
+    /// Sets the names of the server at the other end of [custom streams](Target::from_streams) (default: none).
+    /// Requires the feature `tcp`.
+    ///
+    /// If the client [serves](crate::Server::connect), its `allow` options and handlers see these names for the
+    /// server's calls. rpcnet does not verify them, so pass only names that your program has verified, or those of a
+    /// test. On any other target, connecting then fails with
+    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration).
+    ///
+    /// ```
+    /// use std::{io, sync::Arc};
+    /// use rpcnet::{PeerIdentity, Server, Target};
+    ///
+    /// /// Lets the agent `name` connect to `control` in memory, as if both had certificates.
+    /// fn in_memory(control: Arc<Server>, name: &str) -> Target {
+    ///     let agent = PeerIdentity::new([name]);
+    ///     let target = Target::from_streams("control", move || {
+    ///         let (near, far) = tokio::io::duplex(64 * 1024);
+    ///         let served = control.serve_stream(far, None, Some(agent.clone()));
+    ///         std::future::ready(served.map(|()| near).map_err(io::Error::other))
+    ///     });
+    ///     target.with_server_identity(PeerIdentity::new(["control"]))
+    /// }
+    /// ```
+    ///
+    /// With a paused clock, all configurations also need `with_simulated_network`, of the feature `simulation`.
+    #[must_use]
+    pub fn with_server_identity(mut self, identity: PeerIdentity) -> Self {
+        let TargetRoute::Stream(opener, _) = &mut self.route else {
+            let reason = "needs to come from `Target::from_streams` for `with_server_identity`";
+            return Self::invalid(&self.to_string(), reason);
+        };
+        opener.server_identity = Some(identity);
+        self
+    }
+
     pub(crate) fn of_kind<F, S>(
         kind: StreamKind,
         name: String,
@@ -60,7 +96,11 @@ impl Target {
             let opening = open(process);
             Box::pin(async { Ok(Box::pin(opening.await?) as _) })
         };
-        let opener = Opener { open: Arc::new(AssertUnwindSafe(Box::new(open))), process: ProcessSlot::default() };
+        let opener = Opener {
+            open: Arc::new(AssertUnwindSafe(Box::new(open))),
+            process: ProcessSlot::default(),
+            server_identity: None,
+        };
         Self { inner: Inner::Local(name), route: TargetRoute::Stream(opener, kind) }
     }
 
@@ -88,6 +128,7 @@ pub(crate) enum StreamKind {
 pub(crate) struct Opener {
     open: Arc<AssertUnwindSafe<Box<Open>>>,
     process: ProcessSlot,
+    pub(super) server_identity: Option<PeerIdentity>,
 }
 
 /// The process that a client has started. It stays empty unless the target is a plugin.
@@ -122,7 +163,7 @@ impl Opener {
 
 impl PartialEq for Opener {
     fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.open, &other.open)
+        Arc::ptr_eq(&self.open, &other.open) && self.server_identity == other.server_identity
     }
 }
 
