@@ -16,7 +16,7 @@ from rpcnet._retry import Attempts, Next, Verdict, resumes_after, verdict_for
 
 CASES = json.loads((CHECKOUT / "testing/conformance/lifecycle.json").read_text())
 SETTINGS = CASES["settings"]
-# Python has no such kinds. It reports failed sockets as `CONNECTION`, and has no cluster client.
+# Python reports failed sockets as `CONNECTION`. The cases' `NO_WORKER` is a cluster client's, and not a director's.
 SAME_ROW_AS = {"IO": "CONNECTION", "STREAM": "CONNECTION", "NO_WORKER": "RESOURCE_EXHAUSTED"}
 
 

@@ -9,6 +9,7 @@ import * as computed from "./computed.js";
 import * as conformance from "./conformance.js";
 import * as credit from "./credit.js";
 import * as damagedInput from "./damaged-input.js";
+import * as directors from "./directors.js";
 import * as faults from "./faults.js";
 import * as flow from "./flow.js";
 import * as forms from "./forms.js";
@@ -65,6 +66,7 @@ export async function runSuites(settings) {
     links,
     outages,
     attempts,
+    directors,
     ...platform.suites,
   };
   for (const [suite, tests] of Object.entries(suites)) {

@@ -10,6 +10,7 @@ _TEXT_MAX = 1024
 # The flags that a director adds to a failure.
 _OF_WORKER = 0x01
 _UNCERTAIN = 0x02
+_NO_WORKER = 0x08
 _BUDGET_FULL = b"memory budget full: see `with_memory_budget`"
 _INVALID_ARGUMENT = re.compile("invalid argument `([^`]+)`: (.*)")
 # The kinds of mistakes, in serde's words. The text after them can quote the value.
@@ -31,7 +32,7 @@ class ErrorKind(Enum):
 
     APPLICATION, CONNECTION, TRUNCATED, TLS, CONFIGURATION, SERIALIZATION, DEADLINE_EXCEEDED, UNKNOWN_METHOD = range(8)
     OVERLOADED, UNAUTHENTICATED, PERMISSION_DENIED, RESOURCE_EXHAUSTED, DRAINING, MESSAGE_TOO_LARGE = range(8, 14)
-    CANCELLED, INTERNAL, PROTOCOL = range(14, 17)
+    CANCELLED, INTERNAL, PROTOCOL, NO_WORKER = range(14, 18)
 
 
 class ErrorClass(IntEnum):
@@ -210,7 +211,9 @@ def from_status(status: int, detail: bytes = b"", forwarded: bytes = b"") -> Rpc
     flags = forwarded[0] if forwarded else 0
     executed = Executed.MAYBE if flags & _UNCERTAIN else _executed(status)
     error_type = LostWorker if status == Status.STOPPED and flags & _OF_WORKER else RpcError
-    if status == Status.OVERLOADED and detail == _BUDGET_FULL and executed is Executed.NO:
+    if status == Status.OVERLOADED and flags & _NO_WORKER:
+        kind, message = ErrorKind.NO_WORKER, "the director has no worker for the call"
+    elif status == Status.OVERLOADED and detail == _BUDGET_FULL and executed is Executed.NO:
         error_type = BudgetFull
     error = error_type(kind, executed, f"{message} ({text})" if text else message)
     error._is_internal = True

@@ -8,6 +8,8 @@ ATTEMPTS_MAX = 3
 _OVERLAPS_MAX = 16  # Limits the attempts that start beside running ones, including uncounted ones.
 _KEEPS_LOSING = "the call keeps losing its server"
 _LOST = (ErrorKind.CONNECTION, ErrorKind.DRAINING, ErrorKind.TRUNCATED)
+# Only a director reports `NO_WORKER` to this package, and another director may have a worker.
+_BUSY = (ErrorKind.OVERLOADED, ErrorKind.NO_WORKER)
 
 
 class Verdict(Enum):
@@ -88,12 +90,12 @@ def verdict_for(error: RpcError, is_idempotent: bool) -> Verdict:
     if error.executed is Executed.NO:
         if error.kind in (*_LOST, ErrorKind.TLS, ErrorKind.UNKNOWN_METHOD):
             return Verdict.RESEND
-        if error.kind in (ErrorKind.PROTOCOL, ErrorKind.SERIALIZATION, ErrorKind.OVERLOADED):
+        if error.kind in (ErrorKind.PROTOCOL, ErrorKind.SERIALIZATION, *_BUSY):
             return Verdict.RETRY
         return Verdict.FAIL
     if not is_idempotent:
         return Verdict.FAIL
-    if error.kind in (*_LOST, ErrorKind.TLS, ErrorKind.OVERLOADED) or _is_unavailable(error):
+    if error.kind in (*_LOST, ErrorKind.TLS, *_BUSY) or _is_unavailable(error):
         return Verdict.RETRY
     if error.executed is Executed.MAYBE and error.kind is ErrorKind.PROTOCOL:
         return Verdict.RETRY
@@ -104,7 +106,7 @@ def resumes_after(error: RpcError) -> bool:
     """Returns whether a resumable stream makes a new call after this error."""
     if error.kind is ErrorKind.UNAUTHENTICATED:
         return error.executed is Executed.YES
-    return error.kind in (*_LOST, ErrorKind.OVERLOADED, ErrorKind.RESOURCE_EXHAUSTED) or _is_unavailable(error)
+    return error.kind in (*_LOST, *_BUSY, ErrorKind.RESOURCE_EXHAUSTED) or _is_unavailable(error)
 
 
 def _is_unavailable(error: RpcError) -> bool:

@@ -41,6 +41,7 @@ const ROWS: Partial<Record<ErrorKind, Row>> = {
   unknownMethod: { notRun: "resend", retries: [], resumes: false },
   serialization: { notRun: "retry", retries: [], resumes: false },
   overloaded: UNAVAILABLE,
+  noWorker: UNAVAILABLE, // Only a director reports it to this package, and another one may have a worker.
   resourceExhausted: { notRun: "fail", retries: [], resumes: true },
 };
 

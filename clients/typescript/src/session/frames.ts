@@ -88,6 +88,7 @@ export const enum FieldTag {
 export const enum Forwarded {
   ofWorker = 1 << 0,
   uncertain = 1 << 1,
+  noWorker = 1 << 3,
 }
 export const ROWS_FLAG = 1 << 1;
 export const NOBODY = "";

@@ -23,6 +23,7 @@ const STATUSES = {
   0x25: ["overloaded", "the server discarded the response: the client reads too slowly"],
   0x26: ["unauthenticated", "the login ended and the handler was stopped"],
 } as const;
+const NO_WORKER = ["noWorker", "the director has no worker for the call"] as const;
 /** The first status of each range. */
 const enum Range {
   refused = 0x10,
@@ -30,7 +31,7 @@ const enum Range {
   end = 0x30,
 }
 type KnownStatus = keyof typeof STATUSES;
-export type StatusKind = (typeof STATUSES)[KnownStatus][0];
+export type StatusKind = (typeof STATUSES)[KnownStatus][0] | "noWorker";
 const INVALID_ARGUMENT = /^invalid argument `([^`]*)`: (.*)/s;
 const BUDGET_FULL = "memory budget full: see `with_memory_budget`";
 
@@ -42,7 +43,9 @@ export class Stopped extends RpcError {}
 
 /** Returns the error for a response whose status is neither success nor an application error. */
 export function statusError(status: number, detail: string, forwarded = 0): RpcError {
-  const [kind, text] = STATUSES[status as KnownStatus] ?? ["protocol", `unknown status ${status}`];
+  const lacksWorker = status === Refused.overloaded && forwarded & Forwarded.noWorker;
+  const known = lacksWorker ? NO_WORKER : STATUSES[status as KnownStatus];
+  const [kind, text] = known ?? ["protocol", `unknown status ${status}`];
   const [, field, reason] = INVALID_ARGUMENT.exec(detail) ?? [];
   if (status === Refused.malformed && field) return new RpcError(kind, "no", detail, undefined, { field, reason });
   const message = detail ? `${text} (${detail})` : text;
