@@ -1,4 +1,4 @@
-// The flags of a director's responses, against peers in memory.
+// The flags for directors in hellos and responses, against peers in memory.
 
 import { codec, Method } from "rpcnet";
 
@@ -8,6 +8,7 @@ import { collect, equal, fails, utf8 } from "./support.js";
 const Status = { ok: 0x00, overloaded: 0x11, permissionDenied: 0x19 };
 const Flag = { ofWorker: 1 << 0, noWorker: 1 << 3 };
 const FORWARDED_FIELD = 0x0a;
+const MARKS_FORWARDED = 1 << 12;
 
 const { opaque } = codec;
 const definition = { name: "Test.it", id: 1n, args: opaque, response: opaque, error: opaque };
@@ -24,6 +25,11 @@ async function refusal(status, flags, kind) {
   const id = (await peer.lane.read(Frame.request)).take(4);
   peer.lane.write(Frame.response, [...id, status, ...fields(flags), ...utf8("web-1 is offline")]);
   return failure;
+}
+
+export async function the_hello_says_that_unmarked_calls_are_the_clients_own() {
+  const peer = await MemoryPeer.start(0);
+  equal(peer.clientFeatures & MARKS_FORWARDED, MARKS_FORWARDED);
 }
 
 export async function an_absent_worker_has_its_own_kind() {

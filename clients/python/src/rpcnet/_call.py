@@ -175,7 +175,7 @@ class Context:
     deadline: float | None  # The value of `time.monotonic` at which the handler is cancelled.
     response_metadata: dict[str, bytes | str] = field(default_factory=dict)
     has_ended: bool = False  # A plain handler cannot be cancelled, but can read this to stop early.
-    user_id: str | None = None  # The user for whom one of `Config.trusted_directors` calls.
+    user_id: str | None = None  # The user for whom one of `Config.trusted_directors` calls, or the director's name.
 
     def __post_init__(self) -> None:
         self._runs_to_end = False

@@ -107,7 +107,7 @@ class Connection:
         bytes_max = self.config.max_message_size
         serves = bool(self.session.host.handlers)
         self._control = await self.mux.open()
-        self._control.write(wire.CONTROL + wire.hello(0, bytes_max, serves, wire.WANTS_SCHEMAS))
+        self._control.write(wire.CONTROL + wire.hello(0, bytes_max, serves, wire.WANTS_SCHEMAS | wire.MARKS_FORWARDED))
         await self._control.drain(0)  # TLS may not be ready yet.
         sent_at = monotonic()
         await self.mux.answered()

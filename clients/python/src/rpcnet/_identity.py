@@ -34,7 +34,12 @@ def is_pattern(pattern: str) -> bool:
 
 def is_allowed(names: Iterable[str], patterns: Sequence[str]) -> bool:
     """Returns whether a name matches a pattern. Without patterns, every peer is allowed."""
-    return not patterns or any(_matches(name, pattern) for name in names for pattern in patterns)
+    return not patterns or first_match(names, patterns) is not None
+
+
+def first_match(names: Iterable[str], patterns: Sequence[str]) -> str | None:
+    """Returns the first name that matches a pattern."""
+    return next((name for name in names for pattern in patterns if _matches(name, pattern)), None)
 
 
 def _matches(name: str, pattern: str) -> bool:

@@ -86,6 +86,7 @@ class Incoming:
             self.first_limit = wire.unpack(wire.U32, fields[wire.CREDIT_FIELD])[0]
         self._progress: Progress | None = None
         self._claimed_user = fields.get(wire.USER_FIELD)
+        self._is_forwarded = wire.FORWARDED_FIELD in fields
         self._handler = session.host.handlers.get(method_id)
         self._intercepted: IncomingCall | None = None
         self._stage = _Stage.WAITING
@@ -329,7 +330,7 @@ class Incoming:
         return self._handler
 
     def _authenticate(self, handler: Handler) -> str | None:
-        """Returns the user that a trusted director has named. Only a public method can have none."""
+        """Returns the user that a trusted director has named, or the director itself. Only a public method can have none."""
         user = None
         if self._claimed_user is not None:
             if not is_allowed(self._session.mux.peer_names, self._session.config.trusted_directors):
@@ -337,9 +338,11 @@ class Incoming:
             user = wire.read_user(self._claimed_user)
             if user is None:
                 raise Failed(Status.PERMISSION_DENIED, "the id of the forwarded user is invalid")
-        elif not handler.is_public:
+        elif not self._is_forwarded:
+            user = self._session.director_user
+        if user is None and not handler.is_public:
             raise Failed(Status.UNAUTHENTICATED, f"{handler.method.name} requires a login")
-        if self._context.metadata.get(wire.OWNER_ENTRY) not in (None, self._claimed_user):
+        if self._context.metadata.get(wire.OWNER_ENTRY) not in (None, user and user.encode()):
             raise Failed(Status.UNAUTHENTICATED, "the stream belongs to another user")
         return user
 

@@ -15,6 +15,7 @@ from ._errors import Status, Violation
 from ._executor import watch_default_executor
 from ._frames import Reader, frame
 from ._host import Host
+from ._identity import first_match
 from ._incoming import Incoming
 from ._lending import Lending
 from ._mux import Mux, Stream
@@ -43,6 +44,8 @@ class Session:
         self.identity = Origin()
         self.credits: Credits  # Set with the hello.
         self.response_bytes_max = 0
+        # The user of a trusted director's own calls, if the director tells them from those that it forwards.
+        self.director_user: str | None = None
         self.is_refusing = False
         self.is_peer_done = False
         self._on_change = on_change
@@ -154,6 +157,8 @@ class Session:
         _, bytes_max, features = wire.read_hello(hello)
         self._control = control
         self._wants_load = bool(features & wire.WANTS_LOAD)
+        if features & wire.MARKS_FORWARDED:
+            self.director_user = first_match(self.mux.peer_names, self.config.trusted_directors)
         self.response_bytes_max = min(bytes_max, self.config.max_message_size)
         slots = sum(pool.size for pool in self.host.pools)
         if slots:

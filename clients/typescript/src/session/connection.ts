@@ -141,8 +141,8 @@ export class Connection implements MuxEvents, SocketEvents {
   async #greet(): Promise<void> {
     const { routes, maxMessageSize } = this.settings;
     this.#control.write().uint(StreamKind.control, 1);
-    const features = Feature.schemas | Feature.rows | Feature.credit | (routes ? Feature.duplex : 0);
-    putHello(this.#control, 0, maxMessageSize, features);
+    const features = Feature.schemas | Feature.rows | Feature.credit | Feature.marksForwarded;
+    putHello(this.#control, 0, maxMessageSize, features | (routes ? Feature.duplex : 0));
     const hello = await readHello(this.#control);
     if (!hello)
       return this.close(new RpcError("protocol", "no", "no common version: update rpcnet"), CloseCode.version);

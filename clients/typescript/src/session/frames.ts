@@ -75,6 +75,7 @@ export const enum Feature {
   login = 1 << 6,
   credit = 1 << 9,
   limitedRequests = 1 << 10,
+  marksForwarded = 1 << 12,
 }
 export const enum FieldTag {
   metadata = 0x01,
