@@ -9,7 +9,7 @@ import { ensure, equal } from "./support.js";
 const SECOND = 1000;
 const MINUTE = 60 * SECOND;
 
-/** The errors that only Rust has, such as a cluster client's own `NO_WORKER`, and a kind in the same row of the table. */
+/** The errors that only Rust has, such as a cluster client's `NO_WORKER`, and a kind in the same row of the table. */
 const RUST_KINDS = { IO: "connection", STREAM: "connection", NO_WORKER: "resourceExhausted" };
 const kindOf = (name) => RUST_KINDS[name] ?? name.toLowerCase().replace(/_(.)/g, (_, first) => first.toUpperCase());
 

@@ -4,7 +4,7 @@ from ._batching import batched
 from ._blocking import BlockingClient, BlockingStream, BlockingStub
 from ._call import Context, Method, Schema, Service
 from ._classes import is_set
-from ._client import Client, Stub
+from ._client import Channel, Client, Stub
 from ._config import Config
 from ._errors import ApplicationError, ErrorClass, ErrorKind, Executed, InvalidArgument, ReadTimeout, RpcError
 from ._handler_chain import IncomingCall, WorkerInterceptor, propagate_metadata
@@ -17,7 +17,7 @@ from ._streaming import ResponseStream
 from ._worker import Worker
 
 __all__ = ["BlockingClient", "BlockingStream", "BlockingStub", "Client", "Config", "ResponseStream", "Stub"]
-__all__ += ["ReadTimeout", "RequestStream", "batched"]
+__all__ += ["Channel", "ReadTimeout", "RequestStream", "batched"]
 __all__ += ["IncomingCall", "Interceptor", "OutgoingCall", "Proceed", "WorkerInterceptor", "log_calls"]
 __all__ += ["propagate_metadata"]
 __all__ += ["ApplicationError", "ErrorClass", "ErrorKind", "Executed", "InvalidArgument", "RpcError"]

@@ -9,17 +9,19 @@ from . import _schemas
 from ._attempts import Attempt, ignore_error
 from ._call import Call
 from ._connection import Connection, before_deadline
+from ._connection_source import ConnectionSource
 from ._errors import BudgetFull, ErrorKind, LostWorker, RpcError
 from ._owner import wrong_user
-from ._reconnect import Reconnector
 from ._retry import Next
 from ._watch import Health
 
 A = TypeVar("A", bound=Attempt)
+# The connections that have failed a call, but have continued to take other calls.
+Avoided = tuple[Connection, ...]
 
 
 async def perform(
-    reconnector: Reconnector, call: Call, new_attempt: Callable[[Connection, Call], A], sent: A | None = None
+    reconnector: ConnectionSource, call: Call, new_attempt: Callable[[Connection, Call], A], sent: A | None = None
 ) -> A:
     """Returns the attempt that has succeeded, which the caller must close. Raises the error of the whole call.
 
@@ -27,14 +29,16 @@ async def perform(
     """
     attempts = call.attempts
     race: _Race[A] | None = None  # An attempt needs no task until it is overtaken.
-    avoided: Connection | None = None  # It has failed the call, but still takes other calls.
+    avoided: Avoided = ()
     try:
         while True:
             outcome = None
             if race and race.running:
                 attempt, outcome = await race.next_finished(avoided)
             else:
-                attempt = sent or new_attempt(reconnector.usable() or await _next_connection(reconnector, call), call)
+                attempt = sent or new_attempt(
+                    reconnector.usable(avoided) or await _next_connection(reconnector, call), call
+                )
                 attempts.on_sent()
             try:
                 if outcome:
@@ -54,10 +58,10 @@ async def perform(
                 is_open = not reconnector.closed.is_set()
                 is_remedied = is_open and (_try_renew(attempt, error) or _try_wait_for_memory(attempt, error))
                 if is_open and not is_remedied and _must_avoid(attempt, error):
-                    avoided = attempt.connection
+                    avoided += (attempt.connection,)
                 step = attempts.on_failed(
                     error,
-                    has_connection=is_open and attempt.can_repeat and (not avoided or avoided.refusal is not None),
+                    has_connection=is_open and attempt.can_repeat and _has_other_connection(reconnector, avoided),
                     is_remedied=is_remedied,
                     is_late=monotonic() >= call.start_deadline,
                 )
@@ -75,13 +79,13 @@ async def perform(
 class _Race(Generic[A]):
     """The attempts of a call that run at the same time, because the earlier ones have been silent."""
 
-    def __init__(self, reconnector: Reconnector, new_attempt: Callable[[Connection, Call], A], first: A) -> None:
+    def __init__(self, reconnector: ConnectionSource, new_attempt: Callable[[Connection, Call], A], first: A) -> None:
         self.running: dict[A, asyncio.Future[bytes]] = {first: asyncio.ensure_future(first.response())}
         self._reconnector = reconnector
         self._new_attempt = new_attempt
         self._call = first.call
 
-    async def next_finished(self, avoided: Connection | None) -> tuple[A, asyncio.Future[bytes]]:
+    async def next_finished(self, avoided: Avoided) -> tuple[A, asyncio.Future[bytes]]:
         """Removes and returns the next attempt that has an outcome. Meanwhile, starts others when they are due."""
         attempts = self._call.attempts
         while True:
@@ -103,13 +107,12 @@ class _Race(Generic[A]):
             outcome.add_done_callback(ignore_error)
             attempt.close()
 
-    def _alternative(self, avoided: Connection | None) -> Connection | None:
+    def _alternative(self, avoided: Avoided) -> Connection | None:
         """Returns the connection for a further attempt, if all running ones are overdue."""
-        connection = self._reconnector.usable()
         is_due = all(attempt.connection.watch.health is Health.OVERDUE for attempt in self.running)
-        return connection if is_due and connection is not avoided else None
+        return self._reconnector.usable(avoided) if is_due else None
 
-    async def _wait_for_outcome_or_alternative(self, avoided: Connection | None) -> None:
+    async def _wait_for_outcome_or_alternative(self, avoided: Avoided) -> None:
         alternative = asyncio.create_task(self._reconnector.until(lambda: self._alternative(avoided)))
         events: list[asyncio.Future[Any]] = [alternative, *self.running.values()]
         try:
@@ -118,9 +121,15 @@ class _Race(Generic[A]):
             alternative.cancel()
 
 
-async def _next_connection(reconnector: Reconnector, call: Call) -> Connection:
+def _has_other_connection(reconnector: ConnectionSource, avoided: Avoided) -> bool:
+    """Returns whether a further attempt has a connection, or can wait for one that replaces the avoided ones."""
+    return all(connection.refusal for connection in avoided) or reconnector.usable(avoided) is not None
+
+
+async def _next_connection(reconnector: ConnectionSource, call: Call) -> Connection:
+    server = reconnector.target.name if reconnector.target else "a director that has accepted the worker"
     try:
-        return await before_deadline(call, reconnector.ready(), f"there is no connection to {reconnector.target.name}")
+        return await before_deadline(call, reconnector.ready(), f"there is no connection to {server}")
     except RpcError as error:
         raise call.attempts.failure(error) from reconnector.failure
 

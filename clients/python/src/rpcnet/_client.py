@@ -2,6 +2,7 @@
 
 import asyncio
 import weakref
+from abc import ABC, abstractmethod
 from collections.abc import Iterable, MutableMapping
 from copy import copy
 from functools import partial
@@ -11,6 +12,7 @@ from ._attempts import Consumer, unary_attempt
 from ._call import Call, MetadataSource, Method, Options, Service, current
 from ._calling import perform
 from ._config import Config
+from ._connection_source import ConnectionSource
 from ._errors import ErrorKind, Executed, RpcError
 from ._frames import Metadata
 from ._host import Host
@@ -29,7 +31,51 @@ T = TypeVar("T")
 _PRIORITIES = range(-128, 128)
 
 
-class Client:
+class Channel(ABC):
+    """Makes the calls of generated clients: a `Client`, or the result of `Worker.channel`."""
+
+    def __init__(self, config: Config, interceptors: Iterable[Interceptor]) -> None:
+        self._interceptors = tuple(interceptors)
+        check_interceptors(self._interceptors)
+        self.config = config
+
+    @abstractmethod
+    def _current_reconnector(self) -> ConnectionSource:
+        """Returns the connections for a call on the running loop. Raises `RpcError` if no call can be made."""
+
+    async def _call(self, method: Method[T], arguments: object, options: Options, requests: Requests = ()) -> T:
+        try:
+            call = Call(method, arguments, options, self.config.timeout)
+            message = await self._perform(call, requests)
+        except Exception as error:
+            await yield_if_unsent(error)
+            raise
+        value: T = method.decode(method.response, message)
+        return value
+
+    async def _perform(self, call: Call, requests: Requests, owner: Owner | None = None) -> bytes:
+        """Returns the message of the response. `owner` is that of a call that has started on another thread."""
+        reconnector = self._current_reconnector()
+        # After a fork, the other thread has seen the parent's logins.
+        call.owner = owner if owner and owner.logins is reconnector.logins else Owner(reconnector.logins)
+        new_attempt = partial(unary_attempt, requests=requests) if call.method.requests else unary_attempt
+        if self._interceptors:
+            chain = Chain(self._interceptors, call, reconnector.target, partial(perform, reconnector, call, new_attempt))
+            attempt = await chain.run()
+            chain.outgoing._end(None)
+        else:
+            attempt = await perform(reconnector, call, new_attempt)
+        attempt.close()
+        return attempt.message
+
+    def _stream(
+        self, method: Method[T], values: object, options: Options, requests: Requests = ()
+    ) -> ResponseStream[T]:
+        call = Call(method, values, options, self.config.timeout)
+        return ResponseStream(self._current_reconnector, call, requests, self._interceptors)
+
+
+class Client(Channel):
     """A connection to one server, which is opened again whenever it ends.
 
     `target` is `tcp://HOST:PORT`, `wss://HOST/PATH`, `ws://HOST/PATH` or `unix:PATH`. A server that has
@@ -48,9 +94,7 @@ class Client:
         services: Iterable[Service] = (),
         interceptors: Iterable[Interceptor] = (),
     ) -> None:
-        self._interceptors = tuple(interceptors)
-        check_interceptors(self._interceptors)
-        self.config = config or Config()
+        super().__init__(config or Config(), interceptors)
         services = [Service(list(service.handlers)) for service in services]
         self._links = Links(partial(_new_reconnector, Target(target), self.config, services))
         if not services:
@@ -122,37 +166,6 @@ class Client:
             message = f"cannot connect to {reconnector.target.name}: no answer within the connect timeout"
             raise reconnector.failure or RpcError(ErrorKind.CONNECTION, Executed.NO, message) from None
 
-    async def _call(self, method: Method[T], arguments: object, options: Options, requests: Requests = ()) -> T:
-        try:
-            call = Call(method, arguments, options, self.config.timeout)
-            message = await self._perform(call, requests)
-        except Exception as error:
-            await yield_if_unsent(error)
-            raise
-        value: T = method.decode(method.response, message)
-        return value
-
-    async def _perform(self, call: Call, requests: Requests, owner: Owner | None = None) -> bytes:
-        """Returns the message of the response. `owner` is that of a call that has started on another thread."""
-        reconnector = self._links.current()
-        # After a fork, the other thread has seen the parent's logins.
-        call.owner = owner if owner and owner.logins is reconnector.logins else Owner(reconnector.logins)
-        new_attempt = partial(unary_attempt, requests=requests) if call.method.requests else unary_attempt
-        if self._interceptors:
-            chain = Chain(self._interceptors, call, reconnector.target, partial(perform, reconnector, call, new_attempt))
-            attempt = await chain.run()
-            chain.outgoing._end(None)
-        else:
-            attempt = await perform(reconnector, call, new_attempt)
-        attempt.close()
-        return attempt.message
-
-    def _stream(
-        self, method: Method[T], values: object, options: Options, requests: Requests = ()
-    ) -> ResponseStream[T]:
-        call = Call(method, values, options, self.config.timeout)
-        return ResponseStream(self._current_reconnector, call, requests, self._interceptors)
-
 
 def timeout_at_exit(exception: tuple[object, ...]) -> float | None:
     """Returns the timeout of `close` at the end of a block. A cancellation or Ctrl-C does not wait for calls."""
@@ -218,5 +231,5 @@ def _merge(old: MetadataSource, added: MetadataSource, without: set[str]) -> Met
     return merged if callable(old) or callable(added) else merged()
 
 
-class Stub(BaseStub[Client]):
+class Stub(BaseStub[Channel]):
     """The base class of generated clients."""

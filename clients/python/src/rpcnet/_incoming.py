@@ -330,7 +330,7 @@ class Incoming:
         return self._handler
 
     def _authenticate(self, handler: Handler) -> str | None:
-        """Returns the user that a trusted director has named, or the director itself. Only a public method can have none."""
+        """Returns the user that a trusted director names, or its own name. Only a public method can have none."""
         user = None
         if self._claimed_user is not None:
             if not is_allowed(self._session.mux.peer_names, self._session.config.trusted_directors):

@@ -33,7 +33,7 @@ class Chain(Generic[A]):
     """Runs `send` inside interceptors, for one call or resumption."""
 
     def __init__(
-        self, interceptors: Sequence[Interceptor], call: Call, target: Target, send: Callable[[], Awaitable[A]]
+        self, interceptors: Sequence[Interceptor], call: Call, target: Target | None, send: Callable[[], Awaitable[A]]
     ) -> None:
         self.outgoing = OutgoingCall(call.method.name, target)
         self._interceptors = interceptors

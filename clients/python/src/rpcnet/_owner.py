@@ -9,7 +9,8 @@ from ._frames import Login
 class Logins:
     """The history of a client's connections, as far as it decides the owners of calls."""
 
-    def __init__(self) -> None:
+    def __init__(self, may_renew: bool = True) -> None:
+        self.may_renew = may_renew  # Whether a call may replace a connection whose login was refused.
         self.user: str | None = None  # The owner of new calls, if it is known.
         self.interruptions = 0  # Counts the occasions on which another user may have logged in.
         self._is_required = False
@@ -34,7 +35,7 @@ class Owner:
 
     def __init__(self, logins: Logins) -> None:
         self.logins = logins
-        self.may_renew = True
+        self.may_renew = logins.may_renew
         self._started_at = monotonic()
         self._interruptions = logins.interruptions
         self._user = logins.user

@@ -2,7 +2,7 @@
 
 import asyncio
 import contextvars
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Container, Iterator
 from contextlib import contextmanager
 from time import monotonic
 
@@ -41,6 +41,7 @@ class Reconnector:
         self.failure: RpcError | None = None  # The error of the last attempt.
         self.closed = asyncio.Event()
         self.on_state: Callable[[State], None] = self._log
+        self.on_connection_change: Callable[[], None] = lambda: None
         self._usable: Connection | None = None
         self._host = host
         self._connections: list[Connection] = []
@@ -56,9 +57,9 @@ class Reconnector:
         self._fastest_upgrade: float | None = None
         self._waiting_calls = 0
 
-    def usable(self) -> Connection | None:
+    def usable(self, avoided: Container[Connection] = ()) -> Connection | None:
         """Returns the connection for a new call, if the call need not wait."""
-        return self._usable
+        return None if self._usable in avoided else self._usable
 
     async def ready(self) -> Connection:
         """Waits for a connection as long as the state demands. Raises errors whose `executed` is `NO`."""
@@ -273,6 +274,7 @@ class Reconnector:
             for older in self._connections[:-1]:
                 older.hand_over()
             self._changed.set()
+        self.on_connection_change()
 
     def _apply(self, event: Event) -> None:
         before = self.lifecycle.state

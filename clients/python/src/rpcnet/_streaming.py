@@ -12,12 +12,12 @@ from . import _frames as wire
 from ._attempts import Consumer, StreamAttempt, ignore_error
 from ._call import Call
 from ._calling import perform
+from ._connection_source import ConnectionSource
 from ._errors import ErrorKind, Executed, ReadTimeout, RpcError, closed, expired, other_loop
 from ._interceptors import Chain, Interceptor, OutgoingCall
 from ._lifecycle import REPEAT_MAX, REPEAT_MIN, Backoff
 from ._messages import packed_entries, unpack
 from ._owner import Owner
-from ._reconnect import Reconnector
 from ._retry import resumes_after
 from ._signal import jitter, wait
 from ._source import Requests
@@ -41,7 +41,7 @@ class ResponseStream(AsyncIterator[T_co]):
 
     def __init__(
         self,
-        find_reconnector: Callable[[], Reconnector],
+        find_reconnector: Callable[[], ConnectionSource],
         call: Call,
         requests: Requests,
         interceptors: Sequence[Interceptor] = (),
@@ -87,7 +87,7 @@ class _Responses(Generic[T_co]):
 
     def __init__(
         self,
-        find_reconnector: Callable[[], Reconnector],
+        find_reconnector: Callable[[], ConnectionSource],
         call: Call,
         requests: Requests,
         interceptors: Sequence[Interceptor],

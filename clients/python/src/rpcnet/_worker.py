@@ -13,10 +13,12 @@ from typing import Self
 
 from ._attempts import call_once
 from ._call import MetadataSource, Method, Options, Service
+from ._client import Channel
 from ._config import Config
 from ._connection import Connection
 from ._dial import each_address
 from ._director_log import DirectorLog
+from ._directors import Directors, DirectorsChannel
 from ._disclosure import readiness_for_caller, text_without_values
 from ._errors import ErrorKind, RpcError
 from ._forced_exit import ForcedExit
@@ -24,6 +26,7 @@ from ._forks import on_stop_signal
 from ._handler_chain import WorkerInterceptor
 from ._host import Host, Slots
 from ._intercepted import check_interceptors
+from ._interceptors import Interceptor
 from ._lifecycle import REPEAT_MAX, REPEAT_MIN, USABLE_STATES, Backoff, State
 from ._probes import serve_probes
 from ._reconnect import Reconnector
@@ -140,6 +143,7 @@ class Worker:
             raise ValueError("invalid `stuck_after`: use a number of seconds above 0")
         self._host = Host(services, self._config, slots, stuck_after)
         self._directors: list[_Director] = []
+        self._accepting = Directors(self._config)
         self._host.interceptors = list(interceptors)
         check_interceptors(self._host.interceptors)
         self._name = name
@@ -164,6 +168,9 @@ class Worker:
             # The worker may have been created before a fork, or have run on another loop.
             self._run = secrets.randbits(64)
             self._directors = []
+            if self._accepting.closed.is_set() or not self._accepting.try_bind_to_loop():
+                self._accepting = Directors(self._config)
+                self._accepting.try_bind_to_loop()
             for target in self._targets:
                 if target.has_host_name():
                     self._spawn(self._follow(_Name(target)))
@@ -184,10 +191,12 @@ class Worker:
         while self._tasks:
             self._tasks.pop().cancel()
         self._changed = Signal()
+        self._accepting.close()
         log.info("%s is draining, with %d calls in flight", self._name, self._host.unanswered)
         timeout = self._shutdown_timeout
         ends_at = monotonic() + timeout
-        await asyncio.gather(*(director.reconnector.finish(timeout, None) for director in self._directors))
+        closer = asyncio.current_task()
+        await asyncio.gather(*(director.reconnector.finish(timeout, closer) for director in self._directors))
         if self._host.tasks:
             await asyncio.wait(self._host.tasks, timeout=ends_at - monotonic())
 
@@ -200,6 +209,15 @@ class Worker:
     async def ready(self) -> None:
         """Waits until a director has accepted the worker."""
         await self._changed.until(self._is_registered)
+
+    def channel(self, *, interceptors: Iterable[Interceptor] = ()) -> Channel:
+        """Returns a channel for generated clients, to the directors that have accepted the worker.
+
+        It uses the worker's connections, and works only on the worker's event loop. While no director has accepted the
+        worker, a call waits until its deadline. Calls and streams move to another director if that is safe. Once the
+        worker shuts down, only its handlers can make calls. The `interceptors` are like those of a `Client`.
+        """
+        return DirectorsChannel(lambda: self._accepting, self._config, interceptors)
 
     def _is_registered(self) -> bool:
         return any(it.lease and it.lease.is_valid() for it in self._directors)
@@ -302,6 +320,7 @@ class Worker:
 
     def _join(self, name: _Name, target: Target) -> None:
         director = _Director(name, Reconnector(target, self._config, self._host), DirectorLog(self._name, target.name))
+        director.reconnector.on_connection_change = self._accepting.on_change
         self._directors.append(director)
         name.directors[director] = self._spawn(self._serve(director))
 
@@ -337,6 +356,7 @@ class Worker:
                     return
             else:
                 director.lease = _Lease(connection)
+                self._accepting.on_accepted(connection)
                 director.backoff.reset()
                 director.reported = ""
                 self._changed.set()
@@ -351,8 +371,10 @@ class Worker:
 
     def _on_failure(self, director: _Director, error: Exception) -> float:
         """Reports a failure. Returns the pause before the next attempt."""
-        if isinstance(error, RpcError) and error.kind in _REFUSALS:
-            director.lease = None
+        if isinstance(error, RpcError):
+            self._accepting.failure = error
+            if error.kind in _REFUSALS:
+                director.lease = None
         reason = error.message if isinstance(error, RpcError) else f"its metadata failed: {error!r}"
         if reason != director.reported and not director.is_unused_address():
             director.reported = reason
