@@ -63,6 +63,7 @@ guides! {
     interceptors: "interceptors.md",
     evolution: "evolution.md",
     both_directions: "both-directions.md",
+    agents: "agents.md",
     daemons_and_plugins: "daemons-and-plugins.md",
     overload: "overload.md",
 }
