@@ -1,5 +1,6 @@
 //! Tests of client and server on a simulated network.
 
+mod agents;
 mod attempts;
 mod black_hole;
 mod bounds;
