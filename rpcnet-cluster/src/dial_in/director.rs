@@ -93,7 +93,8 @@ impl DialInWorkers {
     ///
     /// Each director must `forward` the workers' services to a channel of that client. A call from another director goes
     /// to the worker that it names: neither the route function nor the authentication hook runs again. `allow` and the
-    /// interceptors apply to it, and see the certificate of that director.
+    /// interceptors apply to it, and see the certificate of that director. A worker always sees the certificate of its own
+    /// director, so give all directors the same name.
     ///
     /// The first calls wait until each director has answered or failed, for at most 2 s. The workers of another director
     /// share 8 connections to it, each with the limits of its server.

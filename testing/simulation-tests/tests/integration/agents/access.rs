@@ -2,7 +2,12 @@
 
 use std::future::ready;
 
-use rpcnet::{Channel, ServerBuilder, User, interceptors::SendBearerToken, prelude::*};
+use rpcnet::{
+    __internal::channel::{Raw, UnaryCall},
+    Channel, ErrorClass, HandlerError, ServerBuilder, User,
+    interceptors::SendBearerToken,
+    prelude::*,
+};
 use rpcnet_cluster::DialIn;
 use tokio::time::{sleep, timeout};
 
@@ -13,9 +18,9 @@ const REFUSED: (ErrorKind, Executed) = (ErrorKind::PermissionDenied, Executed::N
 /// The methods that directors call on each other.
 #[rpcnet::service(name = "rpcnet.cluster.Director")]
 trait Director {
-    async fn watch(&self) -> impl Stream<Item = String>;
-    async fn probe(&self, name: String);
-    async fn disconnect(&self, name: String);
+    async fn watch(&self) -> Result<impl Stream<Item = String>, HandlerError>;
+    async fn probe(&self, name: String) -> Result<(), HandlerError>;
+    async fn disconnect(&self, name: String) -> Result<(), HandlerError>;
 }
 
 /// Adds an authentication hook that derives the user from the token, or else from the certificate.
@@ -130,14 +135,31 @@ fn agent_cannot_call_the_methods_of_directors() {
         directors.channel().ready().await?;
         let director = DirectorClient::new(directors.channel());
         let refused = async {
-            let list = async { director.watch().await?.next().await.transpose() }.await;
-            let probe = director.probe("web-1".into()).await;
-            let disconnect = director.disconnect("web-1".into()).await;
-            [failure(list).0, failure(probe).0, failure(disconnect).0]
+            let list = director.watch().await.map(drop);
+            [list, director.probe("web-1".into()).await, director.disconnect("web-1".into()).await]
         };
-        let (command, kinds) = tokio::join!(agents.command("web-1".into(), 0, 500), refused);
-        assert_eq!(kinds, [ErrorKind::PermissionDenied; 3]);
+        let (command, results) = tokio::join!(agents.command("web-1".into(), 0, 500), refused);
+        for result in results {
+            assert!(
+                matches!(&result, Err(CallError::Application(it)) if it.class() == ErrorClass::Denied),
+                "{result:?}"
+            );
+        }
         assert_eq!(command?, "web-1");
+        Ok(())
+    });
+}
+
+#[test]
+fn only_a_director_can_name_a_worker() {
+    Fleet::new(&["a"]).run(&[("web-1", "a")], async |cluster, _| {
+        let client = connect(&cluster, "a", 1).await?;
+        let director = client.wait_for_connection(|_| {}).await.ok_or("no connection")?;
+        // No public function names a worker.
+        let (worker, call) = (director.to_worker("web-1".into()), UnaryCall::raw("Agent.observe", SECOND, false));
+        let permit = worker.acquire(&call).await?;
+        let response = worker.send(permit, &call, &mut Raw("".into()), call.started_at(), None).await?.await?;
+        assert_eq!(failure(response.into_result()), REFUSED);
         Ok(())
     });
 }

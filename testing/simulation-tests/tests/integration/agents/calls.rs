@@ -133,10 +133,11 @@ fn own_call_of_a_director_keeps_its_user_metadata_deadline_and_cancellation() {
     fleet.run(&[("web-1", "test"), ("web-2", "b")], async |cluster, fleet| {
         let (_server, agents) = fleet.start_director(cluster.node()).await?;
         agents.channel("").wait_for_workers(2).await?;
-        for name in ["web-1", "web-2"] {
+        // An agent sees the certificate of its own director.
+        for (name, director) in [("web-1", "test"), ("web-2", "b")] {
             let agent = AgentClient::new(agents.channel_to(name)).with_metadata(metadata()?);
             let observed = agent.observe(name.into()).await?;
-            assert_eq!(observed.user.as_deref(), Some("test"), "{name}");
+            assert_eq!(observed.user.as_deref(), Some(director), "{name}");
             assert_eq!(observed.metadata, (Some("acme".into()), Some("urgent".into())), "{name}");
             check_deadline_and_cancellation(&fleet, agents.channel_to(name), name).await?;
         }
