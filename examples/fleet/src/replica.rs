@@ -29,8 +29,7 @@ pub async fn start(
     let (for_users, for_agents) = (Arc::clone(store), Arc::clone(store));
     let server = Server::builder(config.build()?)
         .authenticate(move |caller| ready(authenticate(&for_users, caller.peer_identity())))
-        .public(["Control.enrol"])
-        .trusted_directors([CONTROL]);
+        .public(["Control.enrol"]);
 
     let workers = DialInWorkers::new(move |agent| authorize(&for_agents, agent));
     let workers = workers.with_other_directors(replicas, [CONTROL]);

@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     fmt,
-    sync::{Arc, OnceLock, Weak},
+    sync::{OnceLock, Weak},
 };
 
 use rpcnet::{__internal::connection::Connection, ClientConfig, ServerMonitor};

@@ -55,8 +55,10 @@ impl fmt::Debug for RoutedCall<'_> {
 pub(super) struct Router {
     /// The channel to all workers of the service.
     pub(super) workers: AnyChannel,
-    route: Box<dyn Fn(&RoutedCall<'_>) -> Result<AnyChannel, RpcError> + Send + Sync>,
+    route: Box<AnyRoute>,
 }
+
+type AnyRoute = dyn Fn(&RoutedCall<'_>) -> Result<AnyChannel, RpcError> + Send + Sync;
 
 impl Router {
     pub(super) fn new<C: Channel, D: Channel>(channel: C, route: impl Route<C, D>) -> Arc<Self> {
@@ -101,7 +103,7 @@ impl Router {
 
 /// Converts a [`HandlerError`] for a method that has another type of error.
 fn as_refusal(error: &RpcError) -> RpcError {
-    let Ok(decoded) = wire::decode::<HandlerError>(error.body()) else {
+    let Ok(decoded) = wire::decode::<HandlerError>(&error.body()[..]) else {
         return RpcError::new(ErrorKind::Internal, Executed::Maybe, "the route function has returned an unknown error");
     };
     let kind = match decoded.class() {
