@@ -182,8 +182,8 @@ fn agent_cannot_take_the_name_of_a_live_agent_at_any_director() {
         let callers = [connect(&cluster, "a", 1).await?, connect(&cluster, "b", 1).await?].map(AgentClient::new);
         for director in ["a", "b"] {
             let (second, _directors) = fleet.start_agent(cluster.node(), "web-1", director).await?;
-            // The calls span several attempts to register.
-            for _ in 0..15 {
+            // The calls outlast the first attempt to register, which waits for a probe of the holder.
+            for _ in 0..25 {
                 for agents in &callers {
                     assert_eq!(agents.command("web-1".into(), 0, 50).await?, "web-1", "{director}");
                 }

@@ -40,7 +40,8 @@ fn metadata() -> Outcome<Metadata> {
 async fn check_deadline_and_cancellation(fleet: &Fleet, channel: impl Channel, name: &str) -> Outcome {
     let agent = AgentClient::new(channel);
     let time_left = agent.with_timeout(5 * SECOND).observe(name.into()).await?.time_left.ok_or("no deadline")?;
-    assert!((5 * SECOND - MOMENT..=5 * SECOND).contains(&time_left), "{name}: {time_left:?}");
+    // Each server on the way stops its handler up to 110 ms early.
+    assert!((5 * SECOND - 2 * MOMENT..=5 * SECOND).contains(&time_left), "{name}: {time_left:?}");
 
     let expired = agent.with_timeout(SECOND).command(name.into(), 0, ENDLESS_MS).await;
     assert_eq!(failure(expired), (ErrorKind::DeadlineExceeded, Executed::Yes), "{name}");
