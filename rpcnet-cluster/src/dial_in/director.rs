@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use rpcnet::{PeerIdentity, Service};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
@@ -57,7 +58,8 @@ use crate::{
 /// `allow` of that service names the worker.
 pub struct DialInWorkers {
     registry: Registry,
-    other_directors: Option<AnySource>,
+    /// The lock only keeps this type `Sync`.
+    other_directors: Option<Mutex<AnySource>>,
 }
 
 /// A worker's request to register with [`DialInWorkers`].
@@ -113,7 +115,7 @@ impl DialInWorkers {
         names: impl IntoIterator<Item: Into<String>>,
     ) -> Self {
         *self.registry.directors() = names.into_iter().map(Into::into).collect();
-        self.other_directors = Some(erase(source));
+        self.other_directors = Some(Mutex::new(erase(source)));
         self
     }
 
@@ -139,7 +141,7 @@ impl DialInWorkers {
 impl WorkerSource for DialInWorkers {
     async fn run(self, sink: WorkerSink) {
         let Self { registry, other_directors } = self;
-        let Some((source, config)) = other_directors.zip(sink.status.config.get()) else {
+        let Some((source, config)) = other_directors.map(Mutex::into_inner).zip(sink.status.config.get()) else {
             return report(&registry, &sink, || true).await;
         };
         let (directors, known) = WorkerSink::with_status(registry.source_of_directors());

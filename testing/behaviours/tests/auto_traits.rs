@@ -147,6 +147,7 @@ assert_send_and_sync!(
     rpcnet_cluster::ClusterServerBuilder<()>,
     rpcnet_cluster::ClusterSnapshot,
     rpcnet_cluster::DialInWorkers,
+    rpcnet_cluster::Directors,
     rpcnet_cluster::DnsWorkers,
     rpcnet_cluster::EnableClusterError,
     rpcnet_cluster::Events,
