@@ -42,6 +42,8 @@ pub(super) struct ConnectionManager {
     /// The version of a view of the cluster that the applied list includes.
     view_version: u64,
     changes: Changes,
+    /// Until then, the changes of connections are collected.
+    pause_ends_at: Instant,
     pool: WorkerTracker,
     /// The workers that were ejected at the last check, because too many of their calls had failed.
     ejected: HashSet<NodeId>,
@@ -81,6 +83,7 @@ impl ConnectionManager {
             has_list: false,
             view_version: 0,
             changes: Changes::default(),
+            pause_ends_at: Instant::now(),
             pool,
             ejected: HashSet::new(),
             workers: Vec::new(),
@@ -99,7 +102,6 @@ impl ConnectionManager {
         breaker_check.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let shared = Arc::clone(&self.shared);
         let mut source_lives = true;
-        let mut pause_ends_at = Instant::now();
         // `None` while the groups are current.
         let mut update_at = None;
         loop {
@@ -133,11 +135,11 @@ impl ConnectionManager {
                     continue;
                 }
             }
-            update_at = Some(pause_ends_at).filter(|end| Instant::now() < *end);
+            update_at = Some(self.pause_ends_at).filter(|end| Instant::now() < *end);
             if update_at.is_none() {
                 self.update_groups();
                 self.report_events();
-                pause_ends_at = Instant::now() + pause_after_update(self.workers.len());
+                self.pause_ends_at = Instant::now() + pause_after_update(self.workers.len());
             }
         }
     }
@@ -160,6 +162,8 @@ impl ConnectionManager {
 
     /// Applies the current list of workers from the source.
     fn on_workers_changed(&mut self) {
+        // A worker that the client lists must be in its groups.
+        self.pause_ends_at = Instant::now();
         self.view_version = self.shared.source.reported_version();
         let infos = self.known.borrow_and_update().clone();
         // Each snapshot tells whether there is a list, and from which view of the cluster.

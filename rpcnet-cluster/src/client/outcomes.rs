@@ -9,8 +9,10 @@ pub(super) fn outcome_of(error: &RpcError) -> CallOutcome {
     match error.late_refusal().unwrap_or(error.kind()) {
         // The client itself has ended the attempt, so the worker is not at fault.
         _ if error.is_by_interceptor() => CallOutcome::Cancelled,
-        _ if error.is_superseded() => CallOutcome::Cancelled,
+        _ if error.is_superseded() || error.is_misdirected() => CallOutcome::Cancelled,
         ErrorKind::Overloaded | ErrorKind::Draining => CallOutcome::Overloaded,
+        // A quick refusal must not attract calls to a director that lacks their worker.
+        ErrorKind::NoWorker if error.is_behind_director() => CallOutcome::Overloaded,
         ErrorKind::Application if error.class().is_some_and(ErrorClass::is_server_fault) => CallOutcome::Failure,
         // These errors are caused by the caller or the application, not by a failure of the worker.
         ErrorKind::Application

@@ -55,7 +55,7 @@ impl Resilience {
     pub(super) fn try_retry(&self, method: u64, now: Time, failure: Option<&RpcError>) -> bool {
         let allowed = self.retries.as_ref().is_none_or(|retries| retries.try_retry(now));
         if allowed
-            && failure.map(RpcError::kind) == Some(ErrorKind::Overloaded)
+            && matches!(failure.map(RpcError::kind), Some(ErrorKind::Overloaded | ErrorKind::NoWorker))
             && let Some(shedder) = self.shedder(method)
         {
             shedder.on_retry(now);

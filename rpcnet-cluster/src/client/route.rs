@@ -202,7 +202,7 @@ impl<'a> ClusterRoute<'a> {
         let error = failure.error.clone();
         self.refresh_clock();
         match (failure.verdict, self.call) {
-            _ if error.kind() == ErrorKind::NoWorker && picked.connection.is_via_director() => {
+            _ if error.is_misdirected() && picked.connection.is_via_director() => {
                 self.state.skip(&picked.worker, error);
                 self.next = NextWorker::Misdirected;
                 Prospect::Mended

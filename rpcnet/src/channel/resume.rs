@@ -207,14 +207,16 @@ impl Resumer {
         Self { routing: Some(routing), ..self }
     }
 
-    /// Chooses the channel for the next call of a forwarded stream.
-    fn route(&mut self, request: &[u8]) -> Result<(), RpcError> {
-        let Some(routing) = &self.routing else { return Ok(()) };
-        let routed = (routing.route)(request).map(|channel| self.channel = channel);
+    /// Chooses the channel for the next call of a forwarded stream. After a refusal, the stream keeps its channel,
+    /// because the route function may only accept a worker that is listed, or a ticket that is unused.
+    fn route(&mut self, request: &[u8]) {
+        let Some(routing) = &self.routing else { return };
+        if let Ok(channel) = (routing.route)(request) {
+            self.channel = channel;
+        }
         let since = self.interruption.as_ref().map_or_else(Instant::now, |earlier| earlier.since);
         let (own, all, call) = (self.channel.clone(), routing.workers.clone(), self.call.clone());
         self.interruption = Some(Box::new(Interruption { since, own, all, call }));
-        routed
     }
 
     /// Makes the next call after `error`, or returns the error with which the stream ends. Without a `position`, it
@@ -247,7 +249,7 @@ impl Resumer {
     fn start(&mut self, stream: &mut RawResponseStream, request: Vec<u8>, pause: Duration) {
         let after_pause = Instant::now() + pause;
         let call_at = self.call.deadline.map_or(after_pause, |deadline| deadline.min(after_pause));
-        let routed = self.route(&request);
+        self.route(&request);
         let channel = self.channel.clone();
         let method = self.method.clone();
         let first_call = self.call.clone();
@@ -255,7 +257,6 @@ impl Resumer {
             if !pause.is_zero() {
                 sleep_until(call_at).await;
             }
-            routed?;
             let prepare = |call: &mut StreamingCall| {
                 // Interceptors may have replaced the metadata.
                 call.owner.add_to(&mut call.metadata)?;

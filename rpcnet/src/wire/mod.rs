@@ -53,7 +53,7 @@ pub(crate) use proto::FRAME_BYTES_MAX;
 pub(crate) use proto::{
     ALPN, AnnouncedPool, BUDGET_FULL, CloseCode, Compression, Encoding, FIRST_CREDIT_BYTES, FRAGMENT_BYTES, Fields,
     Flow, Frame, FrameBuffer, FrameKind, FrameReader, GoAway, Grant, HEAD_BYTES_MAX, HEADER_BYTES, Hello,
-    LANE_MESSAGE_BYTES_MAX, LANES_MAX, LARGE_CALL_STREAMS, LoginResult, MESSAGE_BYTES_DEFAULT, Outlooks,
+    LANE_MESSAGE_BYTES_MAX, LANES_MAX, LARGE_CALL_STREAMS, LoginResult, MESSAGE_BYTES_DEFAULT, MISDIRECTED, Outlooks,
     POOLED_METHODS_MAX, POOLS_MAX, Pacing, Piece, ProtocolError, RESERVED_STREAMS, RequestHead, ResponseHead,
     SUPERSEDED, SchemaVersion, SlotLookup, SlotTicket, Status, StreamKind, Transfer, UNANNOUNCED_BYTES_MAX,
     USER_ID_BYTES_MAX, Unused, VERSION, begin_message, bytes_frame, end_message, frame_header, put_cancel, put_end,

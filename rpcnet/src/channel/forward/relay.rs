@@ -33,7 +33,7 @@ use crate::{
         settings::{CallSettings, Forwarding, Opening},
     },
     sys::{sleep, spawn},
-    wire::{Body, DecodeItem, Encoding, ResponseLimits, SUPERSEDED, Status, copy_if_small},
+    wire::{Body, DecodeItem, Encoding, MISDIRECTED, ResponseLimits, SUPERSEDED, Status, copy_if_small},
 };
 
 /// A call that has arrived at a forwarded service.
@@ -319,6 +319,11 @@ impl Relay {
                 let reason =
                     format!("cannot decode the arguments: unknown argument: the method has the arguments {known:?}");
                 Reply::status(Status::MalformedRequest, reason)
+            }
+            (ErrorKind::Connection | ErrorKind::Draining | ErrorKind::NoWorker, Executed::No)
+                if executed == Executed::No && self.context.named_worker().is_some() && !error.is_behind_director() =>
+            {
+                Reply::status(Status::no_worker(), MISDIRECTED)
             }
             _ => failure::reply(&error.at_least(executed)),
         }

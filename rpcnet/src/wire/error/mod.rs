@@ -440,6 +440,12 @@ impl RpcError {
         self.kind() == ErrorKind::Connection && self.details() == crate::wire::proto::SUPERSEDED
     }
 
+    /// Returns whether a director has refused a call because the named worker is not connected to it.
+    #[doc(hidden)]
+    pub fn is_misdirected(&self) -> bool {
+        self.kind() == ErrorKind::NoWorker && self.details() == crate::wire::MISDIRECTED
+    }
+
     /// Returns whether the server has refused a unary call that it would let wait for memory.
     pub(crate) fn is_budget_full(&self) -> bool {
         self.kind() == ErrorKind::Overloaded
@@ -515,6 +521,9 @@ impl RpcError {
                     }
                     false => Self::from_status(status.plain(), detail).with_executed(executed),
                 };
+                if status.is_no_worker() && description == crate::wire::MISDIRECTED {
+                    error.inner.body = Bytes::from_static(crate::wire::MISDIRECTED.as_bytes());
+                }
                 error.inner.is_behind_director = status.is_of_worker();
                 error.inner.is_abandoned = status.is_abandoned();
                 return error;

@@ -80,6 +80,9 @@ impl Status {
     }
 }
 
+/// The description with which a director says that a named worker is not connected to it.
+pub(crate) const MISDIRECTED: &str = "the worker is not connected to this director";
+
 const OF_WORKER: u8 = 0x01;
 const UNCERTAIN: u8 = 0x02;
 const ABANDONED: u8 = 0x04;

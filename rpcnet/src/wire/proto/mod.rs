@@ -23,6 +23,7 @@ pub(crate) use credit::{
     BUDGET_FULL, FIRST_CREDIT_BYTES, Grant, UNANNOUNCED_BYTES_MAX, Unused, bytes_frame, read_bytes,
 };
 pub(crate) use fields::{Compression, Encoding, Fields, Flow, Pacing};
+pub(crate) use forwarded::MISDIRECTED;
 pub(crate) use frame::{FrameKind, HEADER_BYTES, frame_header, put_frame};
 pub(crate) use frame_buffer::FrameBuffer;
 pub(crate) use go_away::GoAway;

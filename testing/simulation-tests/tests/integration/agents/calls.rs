@@ -1,7 +1,9 @@
 //! A call through two directors behaves like a call through one.
 
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
 use rpcnet::{Channel, ErrorClass, Metadata, User, interceptors::SendBearerToken, prelude::*, stream};
-use rpcnet_cluster::{NodeId, key_owner};
+use rpcnet_cluster::{ClusterClient, DialIn, NodeId, StaticWorkers, key_owner};
 use tokio::{sync::mpsc, time::timeout};
 
 use super::{AgentClient, AgentServer, ENDLESS_MS, Fleet, MOMENT, Outcome, SECOND, connect, failure, names, until};
@@ -274,6 +276,41 @@ fn disconnecting_an_agent_names_the_director_that_has_not_confirmed() {
         cluster.partition(&["test"]).await;
         let error = agents.disconnect_worker("web-1").await.expect_err("no confirmation").to_string();
         assert!(error.contains(&cluster.node().addr_of("b").to_string()), "{error}");
+        Ok(())
+    });
+}
+
+#[test]
+fn agent_that_lacks_a_worker_of_its_own_is_not_asked_again() {
+    Fleet::new(&["a", "b"]).run(&[], async |cluster, _| {
+        let node = cluster.node();
+        let devices = ClusterClient::new(StaticWorkers::new([]), node.client_config().build()?).channel("");
+        let gateway = Server::builder(ServerConfig::without_port().with_simulated_network().build()?);
+        let gateway = gateway.service(AgentServer::forward(devices)).start().await?;
+        DialIn::new("site", node.client_config().build()?).with_director(node.addr_of("b")).start(&gateway)?;
+        let agents = AgentClient::new(connect(&cluster, "a", 1).await?).with_timeout(SECOND);
+        assert_eq!(failure(agents.command("site".into(), 0, 0).await), (ErrorKind::NoWorker, Executed::No));
+        Ok(())
+    });
+}
+
+#[test]
+fn stream_keeps_its_channel_if_the_route_function_refuses_a_resumption() {
+    Fleet::new(&["test"]).run(&[("web-1", "test")], async |cluster, fleet| {
+        let (server, agents) = fleet.bare_director(cluster.node())?;
+        let is_used = AtomicBool::new(false);
+        let once = AgentServer::forward_with(agents.channel(""), move |all, _| match is_used.swap(true, Relaxed) {
+            false => Ok(all.clone()),
+            true => Err(RpcError::permission_denied("the ticket is used")),
+        });
+        let _server = server.service(once).start().await?;
+        let mut numbers = AgentClient::new(connect(&cluster, "test", 1).await?).numbers("web-1".into(), 0, 0).await?;
+        for expected in 0..6 {
+            assert_eq!(numbers.next().await.transpose()?, Some(expected));
+            if expected == 1 {
+                cluster.restart("web-1").await;
+            }
+        }
         Ok(())
     });
 }
