@@ -209,7 +209,7 @@ async fn failures_tell_whether_the_handler_ran_and_hide_their_text() {
             assert!(!error.to_string().contains("gpu.internal"), "{error}");
             assert_eq!(error.executed() == Executed::No, executed == Executed::No, "{kind:?}: {error}");
             if executed == Executed::No {
-                assert_eq!(error.kind(), if kept.contains(&kind) { kind } else { Kind::Overloaded });
+                assert_eq!(error.kind(), if kept.contains(&kind) { kind } else { Kind::NoWorker });
             }
         }
     }
