@@ -69,7 +69,7 @@ fn call_without_a_worker_is_refused() {
         let unary = JobsClient::new(client.clone()).endless().await;
         let stream = TokensClient::new(client).quiet(0).await.map(drop);
         for result in [unary, stream] {
-            check(result, ErrorKind::Overloaded, Executed::No, "no worker is available");
+            check(result, ErrorKind::NoWorker, Executed::No, "no worker is available");
         }
         Ok(())
     });
@@ -93,7 +93,7 @@ fn calls_of_a_lost_worker_may_have_run() {
         sleep(SECOND).await;
         cluster.kill("worker-1").await;
         check(endless.await?, ErrorKind::Connection, Executed::Maybe, "lost the call's worker");
-        check(repeatable.await?, ErrorKind::Overloaded, Executed::Maybe, "no worker is available");
+        check(repeatable.await?, ErrorKind::NoWorker, Executed::Maybe, "no worker is available");
         Ok(())
     });
 }
