@@ -35,6 +35,8 @@ fn gossip_notices_each_fault_and_its_end() {
         members(&cluster, 2).await?;
         cluster.heal().await;
         members(&cluster, 4).await?;
+        // The worker announces its leave only to the nodes that it has found again.
+        sleep(Duration::from_secs(5)).await;
         cluster.drain("worker-3").await;
         timeout(Duration::from_secs(1), members(&cluster, 3)).await?
     });
