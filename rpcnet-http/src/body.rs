@@ -9,7 +9,7 @@ use hyper::{
     header::CONTENT_ENCODING,
 };
 use rpcnet::ErrorKind;
-use rpcnet_gateway::{Account, Charge};
+use rpcnet_gateway::{Account, Charge, additional_capacity};
 use tokio::time::{Instant, timeout_at};
 
 use crate::problem::Problem;
@@ -21,16 +21,16 @@ pub(crate) fn boxed(body: impl Body<Data = Bytes, Error: ToString> + Send + 'sta
     body.map_err(|error| error.to_string()).boxed_unsync()
 }
 
-/// The text of a body, and the memory that counts for it.
+/// The UTF-8 of a body, and the memory that counts for it.
 #[derive(Debug)]
-pub(crate) struct Text {
-    pub(crate) text: String,
+pub(crate) struct Text<T = Vec<u8>> {
+    pub(crate) text: T,
     pub(crate) memory: Charge,
 }
 
-impl AsRef<[u8]> for Text {
+impl<T: AsRef<[u8]>> AsRef<[u8]> for Text<T> {
     fn as_ref(&self) -> &[u8] {
-        self.text.as_bytes()
+        self.text.as_ref()
     }
 }
 
@@ -57,7 +57,8 @@ where
         Problem::new(StatusCode::PAYLOAD_TOO_LARGE, ErrorKind::MessageTooLarge, message)
     };
     let invalid = |kind, message| Problem::new(StatusCode::BAD_REQUEST, kind, message);
-    if body.size_hint().lower() > bytes_max as u64 {
+    let announced = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
+    if announced > bytes_max {
         return Err(too_large());
     }
     let mut body = pin!(body);
@@ -82,6 +83,9 @@ where
         if !reserve(&mut memory, text.len() + data.len()) {
             return Err(no_memory_for_request());
         }
+        if text.capacity() - text.len() < data.len() {
+            text.reserve(additional_capacity(text.len(), data.len(), announced));
+        }
         // Copy the data. Otherwise, even a single byte would keep its whole read buffer in memory.
         text.extend_from_slice(data);
         if text.len() - bytes_before >= progress_min {
@@ -93,21 +97,25 @@ where
 }
 
 /// Returns the text of a body without its byte order mark, or an error that names the form of other bytes.
-fn decode(mut bytes: Vec<u8>, headers: &HeaderMap) -> Result<String, Problem> {
+fn decode(mut bytes: Vec<u8>, headers: &HeaderMap) -> Result<Vec<u8>, Problem> {
     if bytes.starts_with(BYTE_ORDER_MARK) {
         bytes.drain(..BYTE_ORDER_MARK.len());
     }
-    let bytes = match String::from_utf8(bytes) {
-        Ok(text) => return Ok(text),
-        Err(error) => error.into_bytes(),
-    };
+    if simdutf8::basic::from_utf8(&bytes).is_ok() {
+        return Ok(bytes);
+    }
     let is_compressed = headers.get(CONTENT_ENCODING).is_some_and(|coding| coding != "identity");
     let message = match bytes.first_chunk() {
         _ if is_compressed => "the request is compressed: send it without `Content-Encoding`",
         Some(&GZIP_START) => "the request is compressed with gzip: send the JSON itself",
-        _ => "the request is not UTF-8: save or encode it as UTF-8",
+        _ => return Err(not_utf8()),
     };
     Err(Problem::new(StatusCode::BAD_REQUEST, ErrorKind::Serialization, message))
+}
+
+pub(crate) fn not_utf8() -> Problem {
+    let message = "the request is not UTF-8: save or encode it as UTF-8";
+    Problem::new(StatusCode::BAD_REQUEST, ErrorKind::Serialization, message)
 }
 
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
@@ -123,9 +131,10 @@ const SENT_BYTES_PER_SECOND: f64 = 1024.0;
 
 /// Reserves memory for the text of a response until the client has received it. Returns `None` if too little memory is
 /// left.
-pub(crate) fn counted(text: String, memory: &Arc<Account>) -> Option<Bytes> {
+pub(crate) fn counted(text: impl Into<Bytes>, memory: &Arc<Account>) -> Option<Bytes> {
+    let text: Bytes = text.into();
     if text.len() <= UNCOUNTED_BYTES {
-        return Some(text.into());
+        return Some(text);
     }
     let memory = memory.charge(text.len()).ok()?;
     Some(Bytes::from_owner(Text { text, memory }))
@@ -169,7 +178,7 @@ mod tests {
             read(StreamBody::new(stream::iter(pieces)), &HeaderMap::new(), 1000, &Account::for_everyone(1000), TIMEOUT)
                 .await
                 .expect("a small body");
-        assert_eq!(read.text, "a".repeat(1000));
+        assert_eq!(read.text, b"a".repeat(1000));
     }
 
     #[test]

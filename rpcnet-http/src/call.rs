@@ -14,7 +14,7 @@ use rpcnet::{
 use rpcnet_gateway::{Charge, DrainPhase, LocalServer};
 
 use crate::{
-    binary,
+    binary::{self, BinaryTypes},
     body::{self, Text},
     events, headers,
     position::Position,
@@ -55,8 +55,7 @@ pub(crate) struct Target<'a> {
     pub(crate) service: &'a ServiceDescription,
     pub(crate) method: &'a MethodDescription,
     pub(crate) form: Form,
-    /// Whether the arguments need [`binary::expand`].
-    pub(crate) has_binary: bool,
+    pub(crate) binary_types: &'a BinaryTypes,
 }
 
 pub(crate) async fn call<C: Channel>(
@@ -82,7 +81,7 @@ pub(crate) async fn call<C: Channel>(
 async fn forward<C: Channel>(
     state: &Arc<State<C>>,
     exchange: &mut Exchange,
-    Target { name, service, method, form, has_binary }: Target<'_>,
+    Target { name, service, method, form, binary_types }: Target<'_>,
 ) -> Result<Response<Body>, Problem> {
     let settings = &state.settings;
     let read = body::read(
@@ -94,9 +93,10 @@ async fn forward<C: Channel>(
     );
     let Text { text, mut memory } = read.await?;
     exchange.body = None;
-    let mut arguments = if text.is_empty() { "{}".to_owned() } else { text };
-    if has_binary {
-        arguments = binary::expand(service, method, arguments, state.channel.properties().depth_max())?;
+    let mut arguments = if text.is_empty() { b"{}".to_vec() } else { text };
+    let depth_max = state.channel.properties().depth_max();
+    if let Some(expanded) = binary::expand(service, binary_types, method, &arguments, depth_max)? {
+        arguments = expanded;
         if !body::reserve(&mut memory, arguments.len()) {
             return Err(body::no_memory_for_request());
         }
@@ -115,13 +115,15 @@ async fn forward<C: Channel>(
     }
     let busy = exchange.busy.clone().begin();
     if !method.streams_responses {
-        let response = body::counted(client.unary(name, arguments).await?, &state.response_memory);
+        let is_local = LocalServer::of(&state.channel).is_some_and(|server| server.timeout_of_workers(name).is_none());
+        let response = body::counted(client.unary_bytes(name, arguments, is_local).await?, &state.response_memory);
         return Ok(set_status(captured, json(response.ok_or_else(Problem::response_discarded)?)));
     }
     let Ok(permit) = Arc::clone(&state.streams).try_acquire_owned() else {
         let message = "the gateway has too many event streams: see `GatewayBuilder::with_max_event_streams`";
         return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, ErrorKind::Overloaded, message));
     };
+    let mut arguments = String::from_utf8(arguments).map_err(|_| body::not_utf8())?;
     if form == Form::All {
         let response = collect(state, name, client.server_streaming(name, arguments).await?).await?;
         return Ok(set_status(captured, response));
@@ -142,7 +144,7 @@ fn default_timeout<C: Channel>(state: &State<C>, method: &str) -> Duration {
 
 /// Returns all items as one JSON array, which may be as large as the response of a unary call.
 async fn collect<C: Channel>(state: &State<C>, method: &str, mut items: JsonStream) -> Result<Response<Body>, Problem> {
-    let mut array = Text { text: "[".to_owned(), memory: Charge::empty(&state.response_memory) };
+    let mut array = Text { text: vec![b'['], memory: Charge::empty(&state.response_memory) };
     let bytes_max = state.channel.properties().response_bytes_max;
     while let Some(item) = items.next().await {
         let item = item?;
@@ -160,11 +162,11 @@ async fn collect<C: Channel>(state: &State<C>, method: &str, mut items: JsonStre
             return Err(Problem::response_discarded());
         }
         if array.text.len() > 1 {
-            array.text.push(',');
+            array.text.push(b',');
         }
-        array.text += &item;
+        array.text.extend_from_slice(item.as_bytes());
     }
-    array.text.push(']');
+    array.text.push(b']');
     Ok(json(hyper::body::Bytes::from_owner(array)))
 }
 

@@ -1,7 +1,6 @@
 //! Keeps the descriptions of the server's services up to date.
 
 use std::{
-    collections::HashSet,
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -15,30 +14,27 @@ use rpcnet::{
 use rpcnet_gateway::Source;
 use tokio::time::{Instant, sleep_until};
 
-use crate::{binary, openapi, state::Settings};
+use crate::{binary::BinaryTypes, openapi, state::Settings};
 
 /// The services of the server at one time.
 pub(crate) struct Snapshot {
     services: Vec<ServiceDescription>,
-    /// The names of the methods whose arguments need [`binary::expand`].
-    pub(crate) with_binary: HashSet<String>,
+    /// Has an entry for each service.
+    binary_types: Vec<BinaryTypes>,
     openapi: OnceLock<Bytes>,
 }
 
 impl Snapshot {
     fn new(services: Vec<ServiceDescription>) -> Arc<Self> {
-        let mut with_binary = HashSet::new();
-        for service in &services {
-            with_binary.extend(binary::methods_to_expand(service).map(|method| format!("{}.{method}", service.name)));
-        }
-        Arc::new(Self { services, with_binary, openapi: OnceLock::new() })
+        let binary_types = services.iter().map(BinaryTypes::of).collect();
+        Arc::new(Self { services, binary_types, openapi: OnceLock::new() })
     }
 
-    /// Returns a method by its name on the wire, and its service.
-    pub(crate) fn method(&self, name: &str) -> Option<(&ServiceDescription, &MethodDescription)> {
+    /// Returns a method by its name on the wire, after its service and the service's types with binary data.
+    pub(crate) fn method(&self, name: &str) -> Option<(&ServiceDescription, &BinaryTypes, &MethodDescription)> {
         let (service, method) = name.rsplit_once('.')?;
-        let service = self.services.iter().find(|description| description.name == service)?;
-        Some((service, service.methods.iter().find(|description| description.name == method)?))
+        let (service, types) = self.services.iter().zip(&self.binary_types).find(|(it, _)| it.name == service)?;
+        Some((service, types, service.methods.iter().find(|description| description.name == method)?))
     }
 
     pub(crate) fn openapi(&self, settings: &Settings) -> Bytes {

@@ -117,8 +117,8 @@ async fn method<C: Channel>(
         state.catalog.refresh().await;
         snapshot = state.catalog.current();
     }
-    let found = snapshot.method(name).filter(|(_, method)| form == Form::Plain || method.streams_responses);
-    let Some((service, method)) = found else {
+    let found = snapshot.method(name).filter(|(.., method)| form == Form::Plain || method.streams_responses);
+    let Some((service, binary_types, method)) = found else {
         let message = format!("the server has no method `{path}`: see `/openapi.json`");
         return Err(Problem::new(StatusCode::NOT_FOUND, ErrorKind::UnknownMethod, message));
     };
@@ -126,8 +126,7 @@ async fn method<C: Channel>(
     if !is_post {
         return Ok(wrong_verb(METHOD_VERBS));
     }
-    let has_binary = snapshot.with_binary.contains(name);
-    call::call(state, exchange, Target { name, service, method, form, has_binary }).await
+    call::call(state, exchange, Target { name, service, method, form, binary_types }).await
 }
 
 async fn resource<C: Channel>(state: &State<C>, head: &Parts, path: &str) -> Result<Response<Body>, Problem> {

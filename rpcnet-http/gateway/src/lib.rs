@@ -4,6 +4,7 @@
 
 pub mod browsers;
 mod budget;
+mod capacity;
 mod connections;
 mod descriptions;
 mod drain;
@@ -13,6 +14,7 @@ pub mod response_headers;
 mod security;
 
 pub use budget::{Account, Budget, Charge, Exhausted};
+pub use capacity::additional_capacity;
 pub use connections::{Busy, BusyGuard, ConnectionLimit};
 pub use descriptions::Source;
 pub use drain::{Drain, DrainPhase, InFlight, LAST_WRITES};

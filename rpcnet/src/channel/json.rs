@@ -156,6 +156,20 @@ impl<C: Channel> JsonClient<C> {
         response.and_then(json_text).map_err(|error| self.convert(error, method))
     }
 
+    /// Calls a unary method like [`Self::unary`], without converting the messages to strings. Checks that the response
+    /// is JSON, unless the caller knows that this process `encodes_response`.
+    #[doc(hidden)]
+    pub async fn unary_bytes(
+        &self,
+        method: &str,
+        arguments: Vec<u8>,
+        encodes_response: bool,
+    ) -> Result<Bytes, CallError<String>> {
+        let response = self.client(method).unary(arguments).await;
+        let checked = if encodes_response { response } else { response.and_then(json_text).map(Bytes::from) };
+        checked.map_err(|error| self.convert(error, method))
+    }
+
     /// Calls a method that returns a stream.
     ///
     /// # Errors
