@@ -14,7 +14,7 @@ use connectrpc::{
 use futures::stream;
 use http_body_util::BodyExt;
 use hyper::body::Body;
-use rpcnet_gateway::Charge;
+use rpcnet_gateway::{Charge, additional_capacity};
 use tokio::time::timeout;
 
 use crate::{
@@ -29,6 +29,8 @@ pub(crate) struct Reader<B> {
     buffer: BytesMut,
     memory: Charge,
     bytes_max: usize,
+    /// The size of the buffer with the whole current message, or zero if it is unknown.
+    announced: usize,
     /// `None` for a binary body.
     text: Option<Decoder>,
     state: Arc<State>,
@@ -44,6 +46,7 @@ impl<B: Body<Data = Bytes> + Send + 'static> Reader<B> {
             buffer: BytesMut::new(),
             memory,
             bytes_max,
+            announced: 0,
             text,
             state: Arc::clone(&exchange.state),
         }
@@ -55,6 +58,7 @@ impl<B: Body<Data = Bytes> + Send + 'static> Reader<B> {
         let announced = usize::try_from(self.body.size_hint().lower()).unwrap_or(usize::MAX);
         if self.text.is_none() {
             self.check_size(announced.saturating_sub(prefix_bytes))?;
+            self.announced = announced;
         }
         while self.fill_in_time().await? {
             self.check_size(self.buffer.len().saturating_sub(prefix_bytes))?;
@@ -112,12 +116,17 @@ impl<B: Body<Data = Bytes> + Send + 'static> Reader<B> {
         codings.decompress_with_limit(encoding, envelope.data, self.bytes_max)
     }
 
-    /// Checks the prefix of the next message, if it has arrived.
-    fn check_envelope(&self) -> Result<(), ConnectError> {
-        match self.buffer.first_chunk::<HEADER_SIZE>() {
-            None => Ok(()),
-            Some(&[flags::DATA | flags::COMPRESSED, ref length @ ..]) => {
-                self.check_size(u32::from_be_bytes(*length) as usize)
+    /// Checks the prefix of the next message if it has arrived, and notes the announced length.
+    fn check_envelope(&mut self) -> Result<(), ConnectError> {
+        match self.buffer.first_chunk::<HEADER_SIZE>().copied() {
+            None => {
+                self.announced = 0;
+                Ok(())
+            }
+            Some([flags::DATA | flags::COMPRESSED, length @ ..]) => {
+                let length = u32::from_be_bytes(length) as usize;
+                self.announced = length.saturating_add(HEADER_SIZE);
+                self.check_size(length)
             }
             Some(_) => Err(ConnectError::invalid_argument("a message of the request has unknown flags")),
         }
@@ -144,6 +153,9 @@ impl<B: Body<Data = Bytes> + Send + 'static> Reader<B> {
         let frame = frame.map_err(|_| ConnectError::canceled("the request was cut off"))?;
         if let Some(data) = frame.data_ref() {
             self.memory.grow_to(self.buffer.len() + data.len()).map_err(errors::no_memory)?;
+            if self.text.is_none() && self.buffer.capacity() - self.buffer.len() < data.len() {
+                self.buffer.reserve(additional_capacity(self.buffer.len(), data.len(), self.announced));
+            }
             match &mut self.text {
                 Some(text) => text.decode(data, &mut self.buffer)?,
                 None => self.buffer.extend_from_slice(data),

@@ -26,6 +26,7 @@ mod names;
 mod plan;
 mod proto;
 mod resume;
+mod rfc3339;
 mod shape;
 mod short_bytes;
 mod sources;

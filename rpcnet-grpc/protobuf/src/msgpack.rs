@@ -1,5 +1,7 @@
 //! Reads and writes MessagePack, with the extensions of `docs/WIRE.md`.
 
+use simdutf8::basic::from_utf8;
+
 use crate::{
     error::{TranscodeError, Transcoded, invalid},
     short_bytes::Literal,
@@ -92,14 +94,16 @@ impl<'a> Token<'a> {
     }
 
     pub(crate) fn text(self) -> Option<&'a str> {
-        if let Self::Str(bytes) = self { str::from_utf8(bytes).ok() } else { None }
+        if let Self::Str(bytes) = self { from_utf8(bytes).ok() } else { None }
     }
 }
 
 /// Returns whether bytes are UTF-8. Most texts are short and ASCII, which is faster to check.
 #[inline]
 pub(crate) fn is_text(bytes: &[u8]) -> bool {
-    bytes.is_ascii() || str::from_utf8(bytes).is_ok()
+    /// The length from which simdutf8 is faster.
+    const LONG_BYTES: usize = 64;
+    (bytes.len() < LONG_BYTES && bytes.is_ascii()) || from_utf8(bytes).is_ok()
 }
 
 /// An entry of a map.

@@ -8,6 +8,7 @@ use prost_reflect::prost_types::{Duration, Timestamp};
 use crate::{
     error::{Transcoded, invalid},
     msgpack::{self, Container, Reader, Token},
+    rfc3339::Rfc3339,
 };
 
 /// The Rust side of a message with seconds and nanoseconds.
@@ -20,7 +21,7 @@ pub(crate) enum Time {
     SecondsText,
 }
 
-const START_OF_YEAR_1: i64 = -62_135_596_800;
+pub(crate) const START_OF_YEAR_1: i64 = -62_135_596_800;
 const END_OF_YEAR_9999: i64 = 253_402_300_799;
 pub(crate) const YEARS_1_TO_9999: RangeInclusive<i64> = START_OF_YEAR_1..=END_OF_YEAR_9999;
 pub(crate) const TEN_THOUSAND_YEARS: i64 = 315_576_000_000;
@@ -53,11 +54,12 @@ impl Time {
     pub(crate) fn decode(self, message: &[u8], out: &mut Vec<u8>) -> Transcoded {
         let time = self.check(Timestamp::decode(message).ok())?;
         let Some(keys) = self.keys() else {
-            let text = match self {
-                Self::SecondsText => Duration { seconds: time.seconds, nanos: time.nanos }.to_string(),
-                _ => time.to_string(),
-            };
-            msgpack::write_str(out, text);
+            match self {
+                Self::SecondsText => {
+                    msgpack::write_str(out, Duration { seconds: time.seconds, nanos: time.nanos }.to_string());
+                }
+                _ => msgpack::write_str(out, Rfc3339::of(time)),
+            }
             return Ok(());
         };
         Container::Map.write(out, keys.len());

@@ -10,7 +10,6 @@ use crate::{
 /// The bit of a varint's byte that announces another byte.
 const CONTINUES: u8 = 0x80;
 const VARINT_BITS: u32 = 7;
-const VARINT_BYTES_MAX: usize = 10;
 const KEY_BYTES_MAX: usize = 5;
 const WIRE_TYPE_BITS: u32 = 3;
 
@@ -175,25 +174,43 @@ pub(crate) fn write_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
 }
 
 /// The position of a length that is known only after its bytes have been written.
-pub(crate) struct PendingLength(usize);
+pub(crate) struct PendingLength {
+    position: usize,
+    /// The number of bytes that are left free for the length.
+    room: usize,
+}
 
 impl PendingLength {
     #[inline]
     pub(crate) fn start(out: &mut Vec<u8>) -> Self {
         out.push(0);
-        Self(out.len() - 1)
+        Self { position: out.len() - 1, room: 1 }
+    }
+
+    /// Leaves room for a length of about `expected`. The bytes need not move if the guess is good.
+    #[inline]
+    pub(crate) fn expecting(out: &mut Vec<u8>, expected: usize) -> Self {
+        let position = out.len();
+        write_varint(out, expected as u64);
+        Self { position, room: out.len() - position }
     }
 
     #[inline]
     pub(crate) fn finish(self, out: &mut Vec<u8>) {
-        let length = (out.len() - self.0 - 1) as u64;
-        if length < CONTINUES.into() {
-            out[self.0] = length as u8;
+        let Self { position, room } = self;
+        let bytes = position + room..out.len();
+        let length = bytes.len();
+        if room == 1 && length < CONTINUES.into() {
+            out[position] = length as u8;
             return;
         }
-        let mut varint = [0; VARINT_BYTES_MAX];
-        encode_varint(length, &mut &mut varint[..]);
-        out.splice(self.0..=self.0, varint[..encoded_len_varint(length)].iter().copied());
+        let start = position + encoded_len_varint(length as u64);
+        if start != bytes.start {
+            out.resize(bytes.end.max(start + length), 0);
+            out.copy_within(bytes, start);
+            out.truncate(start + length);
+        }
+        encode_varint(length as u64, &mut &mut out[position..start]);
     }
 }
 
@@ -257,6 +274,25 @@ impl IntegerType {
             Self::Int64 | Self::Sint64 => (i64::MIN.into(), i64::MAX.into()),
             Self::Uint32 => (0, u32::MAX.into()),
             Self::Uint64 => (0, u64::MAX.into()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_length_has_its_shortest_form_after_any_guess() {
+        const LENGTHS: [usize; 6] = [0, 1, 127, 128, 16_383, 16_384];
+        for (length, guess) in LENGTHS.into_iter().flat_map(|length| LENGTHS.map(|guess| (length, guess))) {
+            let bytes: Vec<u8> = (1..=u8::MAX).cycle().take(length).collect();
+            let [mut out, mut expected] = [vec![7], vec![7]];
+            let pending = PendingLength::expecting(&mut out, guess);
+            out.extend_from_slice(&bytes);
+            pending.finish(&mut out);
+            write_bytes(&mut expected, &bytes);
+            assert_eq!(out, expected, "{length} bytes instead of {guess}");
         }
     }
 }

@@ -8,6 +8,8 @@ mod index;
 mod structs;
 mod values;
 
+use prost::encoding::WireType;
+
 pub(crate) use self::flat::{FlatMember, flat_members};
 use self::index::{Found, Frame};
 use crate::{
@@ -172,7 +174,14 @@ impl<'a> Decoder<'a> {
         length: Option<usize>,
         frame: &Frame<'_>,
     ) -> Transcoded {
-        let header = container.start(&mut self.out);
+        // With a record for each element, the count is known, and the elements need not move to make room for it.
+        let header = if field.wire_type == WireType::LengthDelimited {
+            let count = self.found(field, frame).count;
+            container.write(&mut self.out, count);
+            None
+        } else {
+            Some(container.start(&mut self.out))
+        };
         let mut count = 0;
         let mut element = |decoder: &mut Self, payload: Payload<'_>| {
             count += 1;
@@ -192,7 +201,9 @@ impl<'a> Decoder<'a> {
         if let Some(length) = length.filter(|length| *length != count) {
             return Err(invalid(format!("expected {length} elements")));
         }
-        header.finish(&mut self.out, count);
+        if let Some(header) = header {
+            header.finish(&mut self.out, count);
+        }
         Ok(())
     }
 }

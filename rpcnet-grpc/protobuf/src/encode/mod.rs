@@ -46,6 +46,7 @@ pub(crate) fn append(plan: &[Message], root: MessageId, value: &[u8], depth: Dep
         effort: Effort::new(value, EFFORT_PER_BYTE),
         copies: Effort::new(value, COPIES_PER_BYTE).plus(COPY_ALLOWANCE),
         unknown: UnknownKeys::Log,
+        is_in_list: false,
     };
     let mut reader = Reader(value);
     let written = encoder.next_message(root, &mut reader);
@@ -66,6 +67,7 @@ struct Encoder<'p> {
     effort: Effort,
     copies: Effort,
     unknown: UnknownKeys,
+    is_in_list: bool,
 }
 
 /// The treatment of entries that the plan lacks.
@@ -169,16 +171,20 @@ impl<'p> Encoder<'p> {
         let count = count.filter(|count| length.is_none_or(|length| length == *count));
         let count = count.ok_or_else(|| wrong_type().within(&field.name))?;
         if field.label != Label::Packed {
-            return (0..count).try_for_each(|index| {
+            let outer = mem::replace(&mut self.is_in_list, true);
+            let written = (0..count).try_for_each(|index| {
                 wire::write_key(&mut self.out, field.number, field.wire_type);
                 self.element(field, token, index, reader)
             });
+            self.is_in_list = outer;
+            return written;
         }
         if count == 0 {
             return Ok(());
         }
         wire::write_key(&mut self.out, field.number, WireType::LengthDelimited);
-        let length = PendingLength::start(&mut self.out);
+        // Each number has at least one byte.
+        let length = PendingLength::expecting(&mut self.out, count);
         let written = match token {
             Token::Bin(_) => 0,
             _ => usual::write_packed(&mut self.out, field, count, reader),
@@ -200,6 +206,12 @@ impl<'p> Encoder<'p> {
             _ => self.value(field, reader.token()?, reader),
         };
         written.map_err(|error| error.within(&field.name))
+    }
+
+    /// Starts the length of the next value. Outside of lists, a large value is usually most of the remaining input.
+    #[inline]
+    fn start_length(&mut self, reader: &Reader<'_>) -> PendingLength {
+        PendingLength::expecting(&mut self.out, if self.is_in_list { 0 } else { reader.0.len() })
     }
 
     fn copy(&mut self, bytes: &[u8], to: &mut Vec<u8>) -> Transcoded {

@@ -8,7 +8,7 @@ use prost::encoding::WireType;
 
 use crate::{
     msgpack::{self, NIL, Reader},
-    plan::{Field, Label, Member, Node, Usual},
+    plan::{Codec, Field, Label, Member, Node, Usual},
     wire,
 };
 
@@ -52,7 +52,11 @@ fn write_value<const HAS_KEY: bool>(out: &mut Vec<u8>, field: &Field, reader: &m
             write_number::<HAS_KEY>(out, field, WireType::LengthDelimited, text.len() as u64);
             out.extend_from_slice(text);
         }
-        Usual::None => return None,
+        Usual::None => {
+            let Codec::Enum(plan) = &field.codec else { return None };
+            let (number, _) = plan.values.iter().find(|(_, name)| rest.skip_literal(&name.written))?;
+            write_number::<HAS_KEY>(out, field, WireType::Varint, i64::from(*number) as u64);
+        }
     }
     *reader = rest;
     Some(())

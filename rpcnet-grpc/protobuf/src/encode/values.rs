@@ -6,7 +6,7 @@ use crate::{
     json_text,
     msgpack::{self, NIL, Reader, Token},
     plan::{Codec, EXACT_INTEGER_MAX, Enum, Field, Name, Other},
-    wire::{self, PendingLength},
+    wire,
 };
 
 impl Encoder<'_> {
@@ -37,7 +37,7 @@ impl Encoder<'_> {
     }
 
     fn delimited(&mut self, codec: &Codec, token: Token<'_>, reader: &mut Reader<'_>) -> Transcoded {
-        let length = PendingLength::start(&mut self.out);
+        let length = self.start_length(reader);
         match (codec, token) {
             (Codec::Message(id), _) => self.message(*id, token, reader)?,
             (Codec::JsonText, _) => json_text::encode(token, reader, &mut self.out, self.depth)?,

@@ -15,7 +15,7 @@ pub(super) struct Cursor<'a> {
 
 impl<'a> Cursor<'a> {
     pub(super) fn new(json: &'a [u8]) -> Transcoded<Self> {
-        let whole = str::from_utf8(json).map_err(|_| invalid("invalid JSON: expected UTF-8"))?;
+        let whole = simdutf8::basic::from_utf8(json).map_err(|_| invalid("invalid JSON: expected UTF-8"))?;
         Ok(Self { whole, rest: whole })
     }
 

@@ -140,7 +140,7 @@ impl Writer {
             (Kind::Double, _) => self.float(f64::from_bits(number)),
             (Kind::Bool, _) => self.scalar(number != 0),
             (Kind::Bytes, _) => self.scalar(STANDARD.encode(bytes)),
-            _ => self.scalar(str::from_utf8(bytes).map_err(|_| malformed())?),
+            _ => self.scalar(simdutf8::basic::from_utf8(bytes).map_err(|_| malformed())?),
         }
     }
 
