@@ -54,6 +54,14 @@ impl TypeDefinition {
         }
     }
 
+    /// Returns one element of [`data`](Self::data), in constant time.
+    pub(crate) fn data_at(&self, index: usize) -> Option<&Fields> {
+        match self {
+            Self::Struct(fields) => (index == 0).then_some(fields),
+            Self::Enum { variants, .. } => variants.get(index).map(|variant| &variant.fields),
+        }
+    }
+
     pub(crate) fn data_mut(&mut self) -> Vec<&mut Fields> {
         match self {
             Self::Struct(fields) => vec![fields],
@@ -93,6 +101,16 @@ impl Fields {
             Self::Newtype(ty) => vec![ty],
             Self::Tuple(types) => types.iter().collect(),
             Self::Named(fields) => fields.iter().map(|field| &field.ty).collect(),
+        }
+    }
+
+    /// Returns one of the [parts](Self::parts), in constant time.
+    pub(crate) fn part(&self, index: usize) -> Option<&Type> {
+        match self {
+            Self::Unit | Self::Opaque => None,
+            Self::Newtype(ty) => (index == 0).then_some(ty),
+            Self::Tuple(types) => types.get(index),
+            Self::Named(fields) => fields.get(index).map(|field| &field.ty),
         }
     }
 

@@ -1,6 +1,10 @@
 //! Describes types by observing their `Deserialize` implementations.
 
-use std::{any::type_name, cell::RefCell, collections::BTreeSet};
+use std::{
+    any::type_name,
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use serde::de::DeserializeOwned;
 
@@ -186,13 +190,18 @@ impl Walk<'_> {
 
     /// Describes the fields of the struct, or of the variant, at the end of the path.
     fn fields(&mut self, names: &[&'static str]) -> Vec<Field> {
-        let owners: Vec<_> = names.iter().map(|name| (*name, self.owner(name))).collect();
-        let names: Vec<_> = owners.iter().filter(|(name, owner)| name == owner).map(|(name, _)| *name).collect();
-        let (required, is_complete) = self.required(&names);
+        let mut aliases: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        let mut main_names = Vec::new();
+        for &name in names {
+            match self.owner(name) {
+                owner if owner == name => main_names.push(name),
+                owner => aliases.entry(owner).or_default().push(name.to_owned()),
+            }
+        }
+        let (required, is_complete) = self.required(&main_names);
         let denies_unknown = self.fill(&[UNKNOWN]) == Some(Stop::UnknownField);
         let field = |name: &&'static str| {
-            let aliases = owners.iter().filter(|(alias, owner)| owner == name && alias != name);
-            let aliases = aliases.map(|(alias, _)| (*alias).to_owned()).collect();
+            let aliases = aliases.get(*name).cloned().unwrap_or_default();
             let ty = self.part(Step::Field(name));
             let is_required = required.contains(name);
             // An `Option` is required if it has `with` or `deserialize_with`.
@@ -200,7 +209,7 @@ impl Walk<'_> {
             let uncertain = !optional && !is_required;
             Field { optional, uncertain, aliases, denies_unknown, ..Field::new(name, ty) }
         };
-        names.iter().map(field).collect()
+        main_names.iter().map(field).collect()
     }
 
     /// Returns the main name of the field whose name or alias is `name`. To find it, passes the field twice: serde's

@@ -3,6 +3,8 @@
 //! A part that is written in another form than the described one becomes opaque. So does a field that the type reads
 //! although its JSON Schema lacks it.
 
+use std::collections::BTreeSet;
+
 use super::{
     Types,
     given::Given,
@@ -124,8 +126,8 @@ impl Subject<'_> {
         let can_try = is_derived && fields.iter().all(|field| !field.denies_unknown);
         // Few types accept this value.
         let odd = || Given::List(vec![Given::List(vec![Given::Bool(true)]), Given::Null]);
-        let is_described = |name: &&str| fields.iter().any(|field| written_name(field) == *name);
-        for name in self.data.names().filter(|name| !is_described(name)) {
+        let described: BTreeSet<_> = fields.iter().map(written_name).collect();
+        for name in self.data.names().filter(|name| !described.contains(*name)) {
             let is_odd = |entry: &Written| matches!(entry, Written::List(items) if items.len() == 2);
             let is_read = || self.with_entry(name, odd()).is_none_or(|data| data.get(name).is_some_and(is_odd));
             if can_try && is_read() {

@@ -3,6 +3,8 @@
 //! A part with `#[serde(skip)]`, or a variant with `skip_deserializing`, is not found: serde reveals no name for it,
 //! and no value that contains it can be created.
 
+use std::collections::BTreeSet;
+
 use super::{
     Observer,
     given::{ATTEMPTS, Builder, Replacements, Style},
@@ -34,7 +36,7 @@ impl Observer<'_> {
             return None;
         }
         let (variant, variants) = variant_of(definition, index)?;
-        let subject = Subject::new(place, self.types, variant, definition.data().get(index)?)?;
+        let subject = Subject::new(place, self.types, variant, definition.data_at(index)?)?;
         let details = self.types.details.get(name);
         if variant.zip(details).is_some_and(|((_, own), details)| details.variant_aliases.iter().any(|one| one == own))
         {
@@ -152,8 +154,9 @@ impl Subject<'_> {
         let skipped = notes.into_iter().flat_map(|notes| notes.skipped.iter().copied());
         let fields = self.fields.named();
         let are_known = matches!(self.fields, Fields::Named(_)) && fields.iter().all(|field| !field.flattened);
-        let is_read = move |name: &str| fields.iter().any(|field| field.is_named(name) || written_name(field) == name);
-        written.chain(skipped.filter(move |_| are_known)).filter(move |name| !is_read(name))
+        let own = fields.iter().filter(|field| !field.flattened).flat_map(Field::names).map(String::as_str);
+        let read: BTreeSet<_> = own.chain(fields.iter().map(written_name)).collect();
+        written.chain(skipped.filter(move |_| are_known)).filter(move |name| !read.contains(*name))
     }
 }
 

@@ -142,7 +142,7 @@ struct Observer<'a> {
 
 impl<'a> Observer<'a> {
     fn traced_data(&self, name: &str, index: usize) -> Option<&'a Fields> {
-        self.traced.get(name)?.data().get(index).copied()
+        self.traced.get(name)?.data_at(index)
     }
 
     /// Observes the type at a place, and returns the places of the parts that have yet to be observed.
@@ -179,7 +179,7 @@ impl<'a> Observer<'a> {
         for _ in 1..PASSES_MAX {
             has_changed = has_changed && self.correct(place, name, index) == Some(true);
         }
-        Some(self.types.get(name)?.data().get(index)?.parts().len())
+        Some(self.types.get(name)?.data_at(index)?.parts().len())
     }
 
     /// Checks a struct or variant that was observed, and returns the indices of the parts that do not fit.
@@ -189,7 +189,7 @@ impl<'a> Observer<'a> {
             return None;
         }
         let (variant, variants) = variant_of(definition, index)?;
-        let subject = Subject::new(place, self.types, variant, definition.data().get(index)?)?;
+        let subject = Subject::new(place, self.types, variant, definition.data_at(index)?)?;
         let owner = owner_name(name, variant);
         let traced = self.traced_data(name, index);
         let is_derived = traced.is_none_or(|fields| *fields == Fields::Opaque);
@@ -211,7 +211,8 @@ impl<'a> Observer<'a> {
     }
 
     fn apply_corrections(self) {
-        for Correction { name, index, misfits, missing } in self.corrections {
+        let changes = self.corrections.into_iter().filter(|one| !one.misfits.is_empty() || !one.missing.is_empty());
+        for Correction { name, index, misfits, missing } in changes {
             let data = self.types.get_mut(&name).and_then(|definition| definition.data_mut().into_iter().nth(index));
             let Some(fields) = data else { continue };
             for (part, corrected) in misfits {
@@ -229,7 +230,7 @@ impl<'a> Observer<'a> {
     fn correct(&mut self, place: &Place<'_>, name: &str, index: usize) -> Option<bool> {
         let definition = self.types.get(name)?;
         let (variant, variants) = variant_of(definition, index)?;
-        let original = *definition.data().get(index)?;
+        let original = definition.data_at(index)?;
         let subject = Subject::new(place, self.types, variant, original)?;
         let traced = self.traced_data(name, index);
         // The tag of an adjacently tagged enum is written as a variant, and that of an internally tagged one as text.

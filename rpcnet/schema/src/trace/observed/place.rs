@@ -3,6 +3,8 @@
 //! Only these outermost types can be deserialized and serialized directly. So the value is wrapped in a value of the
 //! outermost type, and is found again in what that type writes.
 
+use std::collections::BTreeSet;
+
 use super::{
     RoundTrip, Types,
     given::{Builder, Given},
@@ -22,11 +24,10 @@ pub(super) struct Step {
 impl Step {
     /// Returns the type of the part.
     pub(super) fn apply<'a>(self, ty: &'a Type, types: &'a Types) -> Option<&'a Type> {
-        let parts = match ty.without_options() {
-            Type::Named(name) => types.get(name)?.data().get(self.variant)?.parts(),
-            container => container.parts(),
-        };
-        parts.get(self.part).copied()
+        match ty.without_options() {
+            Type::Named(name) => types.get(name)?.data_at(self.variant)?.part(self.part),
+            container => container.parts().get(self.part).copied(),
+        }
     }
 
     /// Returns the part of a written value.
@@ -70,7 +71,7 @@ impl<'a> Place<'a> {
     pub(super) fn is_clear(&self, types: &Types) -> bool {
         let is_clear = |ty: &Type, step: &Step| match ty.without_options() {
             Type::Named(name) => types.get(name).is_some_and(|definition| {
-                let fields = definition.data().get(step.variant).map_or(&[][..], |fields| fields.named());
+                let fields = definition.data_at(step.variant).map_or(&[][..], Fields::named);
                 let is_flattened = fields.get(step.part).is_some_and(|field| field.flattened);
                 let is_shared = is_flattened && fields.iter().filter(|field| field.flattened).count() > 1;
                 !is_shared && !is_later_untagged(definition, step.variant)
@@ -140,7 +141,8 @@ pub(super) fn part(fields: &Fields, index: usize, data: &Written) -> Option<Writ
         (Fields::Newtype(_), _) => Some(data.clone()),
         (Fields::Tuple(_), Written::Tuple(elements)) => elements.get(index).cloned(),
         (Fields::Named(fields), _) if fields.get(index)?.flattened => {
-            Some(data.without(|name| fields.iter().any(|field| !field.flattened && written_name(field) == name)))
+            let own: BTreeSet<_> = fields.iter().filter(|field| !field.flattened).map(written_name).collect();
+            Some(data.without(|name| own.contains(name)))
         }
         (Fields::Named(fields), _) => data.get(written_name(fields.get(index)?)).cloned(),
         _ => None,

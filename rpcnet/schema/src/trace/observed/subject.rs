@@ -74,7 +74,7 @@ impl<'a> Subject<'a> {
 
     /// Returns the written data if one field has a value of this style.
     pub(super) fn with(&self, index: usize, style: Style) -> Option<Written> {
-        let ty = *self.fields.parts().get(index)?;
+        let ty = self.fields.part(index)?;
         let count = if style == Style::EMPTY { 1 } else { ATTEMPTS };
         (0..ATTEMPTS).cycle().skip(self.attempt).take(count).find_map(|attempt| {
             let value = Builder::new(self.types, attempt).value(ty, style)?;
@@ -221,7 +221,8 @@ impl<'a> Subject<'a> {
 
     /// Returns the name of the entry that stands for a field, given the data for different values of this field.
     fn other_name(&self, field: &Field, all: &[&Written]) -> Option<String> {
-        let is_unknown = |name: &&str| !self.fields.named().iter().any(|field| field.name == *name);
+        let known: BTreeSet<_> = self.fields.named().iter().map(|field| field.name.as_str()).collect();
+        let is_unknown = |name: &&str| !known.contains(*name);
         let unknown: BTreeSet<_> = all.iter().flat_map(|data| data.names()).filter(is_unknown).collect();
         let varies = |name: &&&str| all.iter().any(|data| data.get(name) != all[0].get(name));
         let is_similar = |name: &&&str| capitalized(name).to_lowercase() == capitalized(&field.name).to_lowercase();
@@ -246,7 +247,7 @@ impl<'a> Subject<'a> {
     /// Sorts fields in the order of their declaration, which a JSON Schema does not contain.
     pub(super) fn sort(&self, fields: &mut [Field]) {
         if self.style == Style::FILLED {
-            let position = |field: &Field| self.data.names().position(|name| name == written_name(field));
+            let position = |field: &Field| self.data.position(written_name(field));
             fields.sort_by_cached_key(|field| position(field).filter(|_| !field.flattened).unwrap_or(usize::MAX));
         }
     }

@@ -18,7 +18,7 @@ impl Observer<'_> {
 
     fn refused_parts(&self, place: &Place<'_>, name: &str, index: usize, misfits: &[usize]) -> Option<Vec<String>> {
         let definition = self.types.get(name)?;
-        let fields = *definition.data().get(index)?;
+        let fields = definition.data_at(index)?;
         let derived = Some(self.parts_to_check(fields, name, index)).filter(|parts| !parts.is_empty())?;
         let (variant, _) = variant_of(definition, index)?;
         let owner = owner_name(name, variant);

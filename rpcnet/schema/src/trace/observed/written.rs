@@ -1,6 +1,6 @@
 //! Records what a `Serialize` implementation writes.
 
-use std::{any::type_name, fmt};
+use std::{any::type_name, fmt, ops::Deref};
 
 use serde::{Serialize, Serializer, ser};
 
@@ -24,7 +24,37 @@ pub enum Written {
     Set(Vec<Written>),
     Tuple(Vec<Written>),
     /// The entries, and the notes of a struct or variant. serde writes a struct with `flatten` as a plain map.
-    Map(Vec<(Written, Written)>, Option<StructNotes>),
+    Map(MapEntries, Option<StructNotes>),
+}
+
+/// The entries of a map in the order of writing, with an index of their names.
+#[derive(Clone, Debug, PartialEq)]
+pub struct MapEntries {
+    entries: Vec<(Written, Written)>,
+    /// The positions in `entries`, sorted by name and then by position.
+    by_name: Vec<usize>,
+}
+
+impl MapEntries {
+    fn new(entries: Vec<(Written, Written)>) -> Self {
+        let mut by_name = Vec::from_iter(0..entries.len());
+        by_name.sort_by_key(|position| entries[*position].0.name());
+        Self { entries, by_name }
+    }
+
+    fn position(&self, name: &str) -> Option<usize> {
+        let name_at = |position: usize| self.entries[position].0.name();
+        let first = self.by_name.partition_point(|position| name_at(*position) < Some(name));
+        self.by_name.get(first).copied().filter(|position| name_at(*position) == Some(name))
+    }
+}
+
+impl Deref for MapEntries {
+    type Target = [(Written, Written)];
+
+    fn deref(&self) -> &Self::Target {
+        &self.entries
+    }
 }
 
 /// The facts that a struct or variant tells its serializer beside its entries.
@@ -93,14 +123,19 @@ impl Written {
         self.entries().iter().filter_map(|(key, _)| key.name())
     }
 
+    /// Returns the position of the first entry with this name.
+    pub(super) fn position(&self, name: &str) -> Option<usize> {
+        if let Self::Map(entries, _) = self { entries.position(name) } else { None }
+    }
+
     pub(super) fn get(&self, name: &str) -> Option<&Self> {
-        self.entries().iter().find(|(key, _)| key.name() == Some(name)).map(|(_, value)| value)
+        self.entries().get(self.position(name)?).map(|(_, value)| value)
     }
 
     /// Returns a map without the entries whose names match.
     pub(super) fn without(&self, matches: impl Fn(&str) -> bool) -> Self {
         let entries = self.entries().iter().filter(|(key, _)| !key.name().is_some_and(&matches));
-        Self::Map(entries.cloned().collect(), self.notes().cloned())
+        Self::Map(MapEntries::new(entries.cloned().collect()), self.notes().cloned())
     }
 }
 
@@ -131,11 +166,11 @@ impl Parts {
 
 fn map(parts: Vec<Written>) -> Written {
     let mut parts = parts.into_iter();
-    Written::Map(std::iter::from_fn(|| parts.next().zip(parts.next())).collect(), None)
+    Written::Map(MapEntries::new(std::iter::from_fn(|| parts.next().zip(parts.next())).collect()), None)
 }
 
 fn in_variant(variant: &'static str, data: Written) -> Written {
-    Written::Map(vec![(Written::Variant(variant), data)], None)
+    Written::Map(MapEntries::new(vec![(Written::Variant(variant), data)]), None)
 }
 
 macro_rules! primitives {
@@ -276,4 +311,18 @@ parts! {
     SerializeMap: serialize_key(), serialize_value();
     SerializeStruct: serialize_field(name) [skip_field];
     SerializeStructVariant: serialize_field(name) [skip_field];
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn index_finds_the_first_entry_with_a_name() -> Result<(), WriteError> {
+        let keys = [Written::of("b")?, Written::of(&1)?, Written::Variant("a"), Written::of("a")?, Written::of("")?];
+        let written = map(keys.into_iter().flat_map(|key| [key, Written::Nothing]).collect());
+        let positions = ["b", "a", "", "1", "ab", "c"].map(|name| written.position(name));
+        assert_eq!(positions, [Some(0), Some(2), Some(4), None, None, None]);
+        Ok(())
+    }
 }
