@@ -3,6 +3,8 @@
 //! A type may write what it cannot read itself, if only clients in other languages receive it. These clients read and
 //! write the names that Rust does. Such a field is no problem as long as it does not change.
 
+use std::collections::BTreeSet;
+
 use super::{Comparison, Doubts};
 use crate::{Field, ServiceDescription, Type, TypeDefinition, warnings::Flaw};
 
@@ -14,8 +16,10 @@ impl<'a> Comparison<'a, '_> {
             return;
         }
         let is_response = self.is_response;
-        let is_ignored = |written: &&Field| !reader.iter().any(|field| reads(field, written, is_response));
-        let mut ignored: Vec<&Field> = writer.iter().filter(|field| !field.flattened).filter(is_ignored).collect();
+        let sources = sources(writer, reader, is_response);
+        let read: BTreeSet<usize> = sources.iter().flatten().copied().collect();
+        let unread = writer.iter().enumerate().filter(|(position, _)| !read.contains(position));
+        let mut ignored: Vec<&Field> = unread.map(|(_, field)| field).filter(|field| !field.flattened).collect();
         self.found.has_changed |= ignored.iter().any(|field| !Flaw::MissingInSchema.marks(&field.ty));
         self.flattened(writer, reader, &mut ignored, place);
         if reader.iter().any(|field| field.denies_unknown) {
@@ -24,8 +28,8 @@ impl<'a> Comparison<'a, '_> {
         let mut is_replaced = false;
         // Without a sample of the struct, each `Option` is assumed to tell a missing value from `None`.
         let is_observed = !writer.iter().any(|field| field.uncertain && field.omitted);
-        for field in reader.iter().filter(|field| !field.flattened) {
-            let mut matching = writer.iter().filter(|written| reads(field, written, is_response));
+        for (field, positions) in reader.iter().zip(sources).filter(|(field, _)| !field.flattened) {
+            let mut matching = positions.into_iter().map(|position| &writer[position]);
             match matching.next() {
                 Some(written) => {
                     self.field(written, field, place);
@@ -158,10 +162,18 @@ fn sent_name(field: &Field, is_response: bool) -> &str {
     field.written_as.as_ref().filter(|name| is_response || field.is_named(name)).unwrap_or(&field.name)
 }
 
-/// Returns whether `field` gets the value of `written`.
-fn reads(field: &Field, written: &Field, is_response: bool) -> bool {
-    let name = sent_name(written, is_response);
-    !written.flattened && (field.is_named(name) || is_response && field.written_as.as_deref() == Some(name))
+/// Returns, for each field of `reader`, the positions of the fields of `writer` whose values it gets.
+fn sources(writer: &[Field], reader: &[Field], is_response: bool) -> Vec<BTreeSet<usize>> {
+    let sent = writer.iter().enumerate().filter(|(_, field)| !field.flattened);
+    let sent: BTreeSet<_> = sent.map(|(position, field)| (sent_name(field, is_response), position)).collect();
+    let mut sources = Vec::new();
+    for field in reader {
+        let own = [&field.name].into_iter().chain(&field.aliases).filter(|_| !field.flattened);
+        let names = own.chain(field.written_as.iter().filter(|_| is_response)).map(String::as_str);
+        let matching = names.flat_map(|name| sent.range((name, 0)..=(name, usize::MAX)));
+        sources.push(matching.map(|(_, position)| *position).collect());
+    }
+    sources
 }
 
 /// Returns the type inside newtypes and an `Option`.
@@ -181,3 +193,22 @@ fn members(definition: &TypeDefinition) -> Vec<&str> {
 
 /// The number of nested containers after which two types count as alike.
 const ALIKE_DEPTH_MAX: u8 = 8;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sources_follow_aliases_and_written_names_in_the_order_of_the_writer() {
+        let field = |name: &str| Field::new(name, Type::Binary);
+        let writer = [field("old"), Field { flattened: true, ..field("new") }, field("new"), field("out")];
+        let reader = [
+            Field { aliases: vec!["old".to_owned(), "new".to_owned()], ..field("new") },
+            Field { written_as: Some("out".to_owned()), ..field("in") },
+            Field { flattened: true, ..field("old") },
+        ];
+        let none = BTreeSet::new;
+        assert_eq!(sources(&writer, &reader, false), [BTreeSet::from([0, 2]), none(), none()]);
+        assert_eq!(sources(&writer, &reader, true), [BTreeSet::from([0, 2]), BTreeSet::from([3]), none()]);
+    }
+}

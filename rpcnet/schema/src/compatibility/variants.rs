@@ -1,5 +1,7 @@
 //! Compares the variants of an enum.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::{Comparison, Doubts};
 use crate::{
     EnumRepresentation, Fields, OTHER_VARIANTS, Variant,
@@ -26,15 +28,20 @@ impl<'a> Comparison<'a, '_> {
         let sent =
             sent.map(|variant| (variant.written_as.as_ref().filter(is_readable).unwrap_or(&variant.name), variant));
         let sent: Vec<_> = sent.collect();
-        let reads = |known: &Variant, name: &String| {
-            known.name == *name || is_response && known.written_as.as_ref() == Some(name)
+        let sent_names: BTreeSet<&String> = sent.iter().map(|(name, _)| *name).collect();
+        let mut by_name: BTreeMap<&String, &'a Variant> = BTreeMap::new();
+        for known in listed(reader) {
+            for name in read_names(known, is_response) {
+                by_name.entry(name).or_insert(known);
+            }
+        }
+        let is_unsent = |known: &&Variant| {
+            read_names(known, is_response).all(|name| !sent_names.contains(name)) && !is_fallback(reader, known)
         };
-        let is_unsent =
-            |known: &&Variant| !is_fallback(reader, known) && sent.iter().all(|(name, _)| !reads(known, name));
         let unsent = listed(reader).find(is_unsent);
 
         for &(name, variant) in &sent {
-            let Some(known) = listed(reader).find(|known| reads(known, name)) else {
+            let Some(&known) = by_name.get(name) else {
                 if !is_fallback(writer, variant) || !is_open(reader) {
                     self.unknown_variant(name, variant, unsent, reader, tagging, place);
                 }
@@ -128,4 +135,9 @@ fn is_open(variants: &[Variant]) -> bool {
 /// Returns whether a variant has `#[serde(other)]`, which serde permits only for the last one.
 fn is_fallback(variants: &[Variant], variant: &Variant) -> bool {
     is_open(variants) && listed(variants).next_back().is_some_and(|last| last.name == variant.name)
+}
+
+/// Returns the names by which a reader recognizes a variant.
+fn read_names(variant: &Variant, is_response: bool) -> impl Iterator<Item = &String> {
+    [&variant.name].into_iter().chain(variant.written_as.as_ref().filter(|_| is_response))
 }
