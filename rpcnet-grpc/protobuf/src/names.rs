@@ -1,5 +1,7 @@
 //! Spells Rust's names in Protobuf, and compares the names of both sides.
 
+use std::collections::BTreeMap;
+
 use heck::{ToSnakeCase, ToUpperCamelCase};
 
 /// The start of the line in a method's comment that names the message of its errors.
@@ -50,10 +52,53 @@ pub(crate) fn key(name: &str) -> String {
     snake(name).replace('_', "")
 }
 
+/// The spellings in which names are compared, starting with the best match.
+const SPELLINGS: [fn(&str) -> String; 3] = [str::to_owned, snake, key];
+
 /// Returns the candidate with this name. One with the same words precedes one that only has the same letters.
 pub(crate) fn find<T: Clone>(candidates: &[T], name_of: impl Fn(&T) -> &str, name: &str) -> Option<T> {
-    [str::to_owned, snake, key].into_iter().find_map(|spell: fn(&str) -> String| {
+    SPELLINGS.into_iter().find_map(|spell| {
         let wanted = spell(name);
         candidates.iter().find(|candidate| spell(name_of(candidate)) == wanted).cloned()
     })
+}
+
+/// Gives the results of [`find`] for many names, and spells the name of each candidate only once.
+pub(crate) struct Index<'a, T> {
+    /// The first candidate for each position in [`SPELLINGS`] and name in that spelling.
+    first: BTreeMap<(usize, String), &'a T>,
+}
+
+impl<'a, T> Index<'a, T> {
+    pub(crate) fn new(candidates: &'a [T], name_of: impl Fn(&T) -> &str) -> Self {
+        let mut first = BTreeMap::new();
+        for candidate in candidates {
+            for spelling in spellings(name_of(candidate)) {
+                first.entry(spelling).or_insert(candidate);
+            }
+        }
+        Self { first }
+    }
+
+    pub(crate) fn find(&self, name: &str) -> Option<&'a T> {
+        spellings(name).find_map(|spelling| self.first.get(&spelling).copied())
+    }
+}
+
+fn spellings(name: &str) -> impl Iterator<Item = (usize, String)> {
+    SPELLINGS.into_iter().map(move |spell| spell(name)).enumerate()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn index_finds_the_same_candidates_as_a_search() {
+        let candidates = ["getall", "GetAll", "get_all", "Get_All", "put"].map(str::to_owned);
+        let index = Index::new(&candidates, String::as_str);
+        for name in ["get_all", "Get_All", "getAll", "GETALL", "ge_tall", "Put", "other", ""] {
+            assert_eq!(index.find(name).cloned(), find(&candidates, String::as_str, name), "{name}");
+        }
+    }
 }

@@ -60,7 +60,7 @@ impl Generator<'_> {
         };
         let identity = (subject.key.clone(), old.as_ref().map(short_name));
         let is_namesake = |known: &&(String, _)| **known == identity || (old.is_none() && known.0 == subject.key);
-        if let Some((_, name)) = self.names.iter().find(|(known, _)| is_namesake(known)) {
+        if let Some((_, name)) = self.names.range(identity.clone()..).next().filter(|(known, _)| is_namesake(known)) {
             return name.clone();
         }
         let inherited = identity.1.clone().filter(|name| self.may_inherit(subject, name));
@@ -87,6 +87,8 @@ impl Generator<'_> {
 
     /// Returns the declaration that the subject has in another place, or an unclaimed one with its name.
     fn predecessor_elsewhere(&self, subject: &Subject) -> Option<Kind> {
+        // A first file has no predecessors, so the search through all owners is skipped.
+        self.previous?;
         let owned = self.owners.iter().filter(|(_, owner)| **owner == subject.key).map(|(name, _)| name);
         let unclaimed = Some(&subject.name).filter(|name| !self.owners.contains_key(*name));
         let mut candidates = owned.chain(unclaimed).filter_map(|name| self.previous_declaration(name));

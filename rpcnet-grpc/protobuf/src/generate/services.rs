@@ -1,5 +1,7 @@
 //! Writes services, and the messages of their methods.
 
+use std::collections::BTreeMap;
+
 use prost_reflect::{Kind, MethodDescriptor, ServiceDescriptor, prost_types::method_options::IdempotencyLevel};
 use rpcnet_schema::{MethodDescription, ServiceDescription, Type};
 
@@ -37,24 +39,28 @@ impl Generator<'_> {
         let old_services: Vec<_> = self.previous.iter().flat_map(|file| file.services()).collect();
         let old = names::find(&old_services, ServiceDescriptor::name, &name);
         let old_methods: Vec<_> = old.iter().flat_map(ServiceDescriptor::methods).collect();
+        let old_methods = names::Index::new(&old_methods, MethodDescriptor::name);
         let mut methods: Vec<_> = service.methods.iter().collect();
         methods.sort_by_key(|method| &method.name);
         self.check_distinct(&service.name, methods.iter().map(|method| method.name.as_str()));
 
-        let all = self.services.iter().flat_map(|service| &service.methods);
-        let all: Vec<_> = all.map(|method| names::pascal(&method.name)).collect();
+        let mut name_counts: BTreeMap<String, usize> = BTreeMap::new();
+        for method in self.services.iter().flat_map(|service| &service.methods) {
+            *name_counts.entry(names::pascal(&method.name)).or_default() += 1;
+        }
         let mut body = String::new();
         for method in methods {
-            let old = names::find(&old_methods, MethodDescriptor::name, &method.name);
+            let old = old_methods.find(&method.name).cloned();
             let name = old.as_ref().map_or_else(|| names::pascal(&method.name), |old| old.name().to_owned());
-            let is_unique = all.iter().filter(|other| **other == name).count() <= 1;
-            body += &self.rpc(&Rpc { service, method, name, is_unique, old }, &all);
+            let is_unique = name_counts.get(&name).is_none_or(|count| *count == 1);
+            body += &self.rpc(&Rpc { service, method, name, is_unique, old }, &name_counts);
         }
         let name = old.as_ref().map_or(name.as_str(), ServiceDescriptor::name);
         text::comment(&service.documentation) + &text::block(&format!("service {name}"), &body)
     }
 
-    fn rpc(&mut self, rpc: &Rpc<'_>, method_names: &[String]) -> String {
+    /// `name_counts` has the number of methods with each name, in all services.
+    fn rpc(&mut self, rpc: &Rpc<'_>, name_counts: &BTreeMap<String, usize>) -> String {
         let streams = [rpc.method.requests.is_some(), rpc.method.streams_responses];
         if let Some(old) = &rpc.old
             && [old.is_client_streaming(), old.is_server_streaming()] != streams
@@ -67,7 +73,7 @@ impl Generator<'_> {
         let [request_stream, response_stream] = streams.map(|is_stream| if is_stream { "stream " } else { "" });
         // A method hides a message with its name.
         let [request, response] = [self.request(rpc), self.response(rpc)]
-            .map(|name| if method_names.contains(&name) { format!(".{}.{name}", self.package) } else { name });
+            .map(|name| if name_counts.contains_key(&name) { format!(".{}.{name}", self.package) } else { name });
         let head = format!("rpc {}({request_stream}{request}) returns ({response_stream}{response})", rpc.name);
         let declaration = match idempotency(rpc) {
             IdempotencyLevel::IdempotencyUnknown => format!("{head};\n"),
