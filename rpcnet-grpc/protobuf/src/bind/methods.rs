@@ -16,10 +16,14 @@ use crate::{
 };
 
 impl Binder<'_> {
-    pub(super) fn method(&mut self, descriptor: &MethodDescriptor) -> Option<Method> {
+    pub(super) fn method(
+        &mut self,
+        descriptor: &MethodDescriptor,
+        partners: &names::Index<'_, MethodDescription>,
+    ) -> Option<Method> {
         let service = &self.types.0;
         let full_name = descriptor.full_name();
-        let Some(method) = names::find(&service.methods, |method| &method.name, descriptor.name()) else {
+        let Some(method) = partners.find(descriptor.name()).cloned() else {
             let wanted = names::snake(descriptor.name());
             let remedy = or_exclude(full_name);
             self.report(format!(

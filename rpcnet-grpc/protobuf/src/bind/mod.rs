@@ -134,7 +134,8 @@ fn bind_service(
     let types = &Types::new(service);
     let mut binder = Binder::new(proto, types, findings);
     let served = descriptor.methods().filter(|method| !proto.exclusions.contains(method.full_name()));
-    let methods: Vec<_> = served.filter_map(|method| binder.method(&method)).collect();
+    let partners = names::Index::new(&service.methods, |method| &method.name);
+    let methods: Vec<_> = served.filter_map(|method| binder.method(&method, &partners)).collect();
     let plan = Arc::from(binder.plan);
     let bound = |method| BoundMethod { plan: Arc::clone(&plan), method: Arc::new(method), depth: Depth::default() };
     methods.into_iter().map(bound).collect()
