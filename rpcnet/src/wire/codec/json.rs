@@ -8,6 +8,7 @@ mod representable;
 #[cfg(test)]
 mod tests;
 mod text_bytes;
+mod watched;
 mod wrappers;
 
 use std::cell::RefCell;
@@ -17,7 +18,7 @@ use serde::de::{DeserializeOwned, Error as _, IgnoredAny};
 use serde_json::{Deserializer, Error, de::SliceRead};
 
 pub(super) use self::text_bytes::Rewriter;
-use self::{refusals::Recorded, representable::IsRepresentable, wrappers::Limited};
+use self::{refusals::Recorded, representable::IsRepresentable, watched::Watch, wrappers::Limited};
 use super::{Cursor, DEPTH, Payload, ReceivedLists, ResponseLimits, SentLists, ValueMemory, undecodable};
 use crate::{ErrorKind, Executed, RpcError, wire::proto::Encoding};
 
@@ -31,9 +32,9 @@ pub const NOT_REPRESENTABLE: &str = "JSON cannot represent `Some(None)`, infinit
 /// Returns an error if decoding the text would result in a different value: see [`changes`].
 pub(crate) fn encode<T: Payload>(value: &T, out: &mut Vec<u8>) -> Result<(), RpcError> {
     let start = out.len();
-    let written = serde_json::to_writer(&mut *out, value);
-    let reason = match written {
-        Ok(()) if !changes(value, &out[start..]) => return Ok(()),
+    let watch = Watch::default();
+    let reason = match watch.write(value, out) {
+        Ok(()) if !(watch.has_false_null.get() && changes(value, &out[start..])) => return Ok(()),
         Ok(()) => NOT_REPRESENTABLE.to_owned(),
         Err(error) => error.to_string(),
     };
@@ -142,34 +143,22 @@ fn read_with_buffers<'de, T>(
 /// serde_json writes `null` for `Some(None)`, infinity and NaN. Some types decode this `null` as the original value,
 /// for example with the usual `deserialize_with` functions for nested options. So the text is decoded and compared.
 fn changes<T: Payload>(value: &T, text: &[u8]) -> bool {
-    if !text.windows(4).any(|word| word == b"null") {
-        return false;
-    }
     let [mut before, mut after] = [Vec::new(), Vec::new()];
     let lists = &mut SentLists::new(Encoding::MessagePack);
     if let Err(error) = super::encode::write(&mut before, lists, false, |encoder| value.serialize(encoder)) {
         // MessagePack can encode neither a `RawValue`, which JSON preserves, nor `Some(Some(None))`, which JSON loses.
         return !error.is_raw_json();
     }
-    if !may_be_lossy(&before) {
-        return false;
-    }
     // The value exists, so its depth needs no limit.
     let read_back = decode::<T>(text, *DEPTH.end()).and_then(|read| super::encode(&read, &mut after));
-    // After sorting, the bytes are equal even if the entries of a `HashMap` were encoded in a different order.
-    before.sort_unstable();
-    after.sort_unstable();
-    read_back.is_err() || before != after
+    read_back.is_err() || byte_counts(&before) != byte_counts(&after)
 }
 
-/// Returns whether a MessagePack message may contain a value without a JSON representation. False positives are
-/// possible, because other data can contain the same bytes.
-fn may_be_lossy(message: &[u8]) -> bool {
-    message.windows(3).any(|bytes| {
-        matches!(
-            bytes,
-            // The encodings of `Some(None)`, and of infinity and NaN as an `f32` or `f64`.
-            [0xd4, 0x00, 0xc0] | [0xca, 0x7f | 0xff, 0x80..=0xff] | [0xcb, 0x7f | 0xff, 0xf0..=0xff]
-        )
-    })
+/// Returns how often each byte occurs, which does not depend on the order of the entries of a `HashMap`.
+fn byte_counts(message: &[u8]) -> [usize; 1 << u8::BITS] {
+    let mut counts = [0; 1 << u8::BITS];
+    for &byte in message {
+        counts[usize::from(byte)] += 1;
+    }
+    counts
 }

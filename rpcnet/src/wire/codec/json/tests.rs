@@ -6,7 +6,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
-use crate::{RpcError, wire::codec::DEPTH_DEFAULT};
+use crate::{
+    RpcError,
+    wire::codec::{DEPTH_DEFAULT, Payload},
+};
 
 fn read<T: DeserializeOwned>(text: &str) -> Result<T, RpcError> {
     super::decode(text.as_bytes(), DEPTH_DEFAULT)
@@ -141,7 +144,7 @@ fn the_error_is_about_the_wrong_part() {
 
 #[test]
 fn string_does_not_become_buffered_bytes() {
-    use crate::wire::codec::{Arguments, Encoding, Payload, ValueMemory};
+    use crate::wire::codec::{Arguments, Encoding, ValueMemory};
 
     fn arguments<T: Payload>(value: Value) -> Result<(T, String), RpcError> {
         let message = Bytes::from(json!({ "file": value, "name": "hi" }).to_string()).into();
@@ -158,4 +161,61 @@ fn string_does_not_become_buffered_bytes() {
     let item =
         |value| super::decode_item::<Tagged<Bytes>>(tagged(value).to_string().as_bytes(), &ValueMemory::unlimited());
     assert!(item(json!("aGk=")).is_err() && item(json!([104, 105])).is_ok());
+}
+
+fn written<T: Payload>(value: &T) -> Result<String, RpcError> {
+    let mut out = Vec::new();
+    super::encode(value, &mut out).map(|()| String::from_utf8(out).expect("text"))
+}
+
+#[test]
+fn finite_floats_beside_a_null_are_not_read_back() {
+    #[derive(Serialize)]
+    struct Unreadable(Option<u8>, f64);
+
+    impl<'de> Deserialize<'de> for Unreadable {
+        fn deserialize<D: serde::Deserializer<'de>>(_: D) -> Result<Self, D::Error> {
+            Err(serde::de::Error::custom("the text was read back"))
+        }
+    }
+
+    // The float contains the MessagePack of `Some(None)`.
+    assert!(written(&Unreadable(None, f64::from_bits(0x3ff0_d400_c000_0000))).is_ok());
+}
+
+#[test]
+fn a_false_null_is_refused_in_each_kind_of_container() {
+    types! {
+        struct Newtype<T>(T);
+        struct Pair<T>(u8, T);
+        enum Variant<T> { Newtype(T), Tuple(u8, T), Struct { value: T } }
+    }
+
+    #[track_caller]
+    fn check<T: Payload + Clone>(value: T, is_refused: bool) {
+        fn is_written<T: Payload>(value: T) -> bool {
+            written(&value).inspect(|text| assert_eq!(*text, serde_json::to_string(&value).expect("JSON"))).is_ok()
+        }
+        let results = [
+            is_written(vec![value.clone()]),
+            is_written((1, value.clone())),
+            is_written(Newtype(value.clone())),
+            is_written(Pair(1, value.clone())),
+            is_written(Some(Holder { value: value.clone() })),
+            is_written(BTreeMap::from([(7, value.clone())])),
+            is_written(Some(Variant::Newtype(value.clone()))),
+            is_written(Variant::Tuple(1, value.clone())),
+            is_written(Variant::Struct { value: value.clone() }),
+            is_written(Flat { name: "a".into(), rest: Holder { value } }),
+        ];
+        assert_eq!(results, [!is_refused; 10]);
+    }
+
+    check(f64::NAN, true);
+    check(Some(f32::INFINITY), true);
+    check(Some(None::<u8>), true);
+    check(Some(Some(None::<u8>)), true);
+    check(Some(Newtype(())), true);
+    check(None::<u8>, false);
+    check(Some((None::<u8>, 1.5, u128::MAX, 'a', Bytes::from_static(b"null"))), false);
 }
