@@ -211,7 +211,7 @@ pub fn json(data: &[u8]) {
         return;
     };
     for encoding in [Encoding::Json, Encoding::MessagePack, Encoding::Rows] {
-        let reply = Reply::encode(Status::Ok, &value, encoding);
+        let reply = Reply::encode(Status::Ok, &value, encoding, usize::MAX);
         assert_eq!(reply.status, Status::Ok, "a value that was decoded can be encoded");
         let message = reply.message.into_bytes();
         assert_eq!(decode(encoding, message).as_ref(), Some(&value), "{encoding:?}");

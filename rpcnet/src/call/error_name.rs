@@ -14,7 +14,10 @@ use crate::wire::printable;
 /// is a `String` or a `HandlerError` has its own message.
 pub(crate) fn describe<E: Serialize + 'static>(error: &E) -> String {
     let any: &dyn Any = error;
-    let message = any.downcast_ref::<String>().cloned().or_else(|| any.downcast_ref().map(HandlerError::to_string));
+    if let Some(text) = any.downcast_ref::<String>() {
+        return printable(text);
+    }
+    let message = any.downcast_ref().map(HandlerError::to_string);
     if let Some(text) = message.or_else(|| error_traits::log_text(error)) {
         return printable(&text);
     }

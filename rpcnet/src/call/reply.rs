@@ -1,5 +1,7 @@
 //! The encoded reply that ends a call, as the server sends it.
 
+use std::fmt::Display;
+
 use bytes::{Bytes, BytesMut};
 
 use super::{
@@ -9,7 +11,7 @@ use super::{
     handler_error::{chain, report_lost_source},
 };
 use crate::{
-    RpcError,
+    ErrorKind, RpcError,
     sys::LogLimit,
     wire::{self, BUDGET_FULL, Compression, Encoding, Payload, ResponseHead, Scratch, Status},
 };
@@ -76,33 +78,39 @@ impl Reply {
         Self::status(if status.has_run() == Some(true) { Status::ResponseDiscarded } else { status }, "")
     }
 
-    /// Encodes a value of the handler.
-    pub(crate) fn encode<T: Payload>(status: Status, value: &T, encoding: Encoding) -> Self {
+    /// Encodes a value of the handler, for a caller that accepts `bytes_max` bytes.
+    pub(crate) fn encode<T: Payload>(status: Status, value: &T, encoding: Encoding, bytes_max: usize) -> Self {
         match encoding {
             Encoding::MessagePack | Encoding::Rows => {
-                Self::encode_with(status, &|out| wire::encode_as(value, encoding, out))
+                Self::encode_within(status, bytes_max, &|out| wire::encode_within(value, encoding, bytes_max, out))
             }
             #[cfg(feature = "json")]
-            Encoding::Json => Self::encode_with(status, &|out| wire::encode_json(value, out)),
+            Encoding::Json => Self::encode_within(status, bytes_max, &|out| wire::encode_json(value, bytes_max, out)),
         }
     }
 
     pub(crate) fn encode_with(status: Status, encode: &dyn Fn(&mut Vec<u8>) -> Result<(), RpcError>) -> Self {
+        Self::encode_within(status, usize::MAX, encode)
+    }
+
+    fn encode_within(status: Status, bytes_max: usize, encode: &dyn Fn(&mut Vec<u8>) -> Result<(), RpcError>) -> Self {
         let mut scratch = Scratch::take();
         match encode(&mut scratch.bytes) {
             Ok(()) => Self::new(status, Message::Scratch(scratch)),
-            Err(failure) => Self::not_encoded(&failure, None),
+            Err(failure) => Self::value_not_encoded(&failure, bytes_max),
         }
     }
 
     /// Encodes an error of the handler. The server's log gets a variant or a source that has `#[serde(skip)]`.
-    pub(crate) fn encode_error<E: Payload + 'static>(error: &E, encoding: Encoding) -> Self {
+    pub(crate) fn encode_error<E: Payload + 'static>(error: &E, encoding: Encoding, bytes_max: usize) -> Self {
         let mut scratch = Scratch::take();
         let encoded = match encoding {
             // Without rows, because interceptors see the encoded error, and can pass it on to other peers.
-            Encoding::MessagePack | Encoding::Rows => wire::encode(error, &mut scratch.bytes),
+            Encoding::MessagePack | Encoding::Rows => {
+                wire::encode_within(error, Encoding::MessagePack, bytes_max, &mut scratch.bytes)
+            }
             #[cfg(feature = "json")]
-            Encoding::Json => wire::encode_json(error, &mut scratch.bytes),
+            Encoding::Json => wire::encode_json(error, bytes_max, &mut scratch.bytes),
         };
         match encoded {
             Ok(()) => {
@@ -113,13 +121,26 @@ impl Reply {
                 });
                 Self::new(Status::Application(error_traits::class(error)), Message::Scratch(scratch))
             }
+            Err(failure) if failure.kind() == ErrorKind::MessageTooLarge => {
+                report_lost_source(error, || None);
+                Self::value_not_encoded(&failure, bytes_max)
+            }
             Err(failure) => Self::not_encoded(&failure, error_traits::full_text(error)),
+        }
+    }
+
+    /// Returns the reply in the place of a value whose encoding has failed, or has stopped beyond `bytes_max`.
+    #[cold]
+    pub(crate) fn value_not_encoded(failure: &RpcError, bytes_max: usize) -> Self {
+        match failure.kind() {
+            ErrorKind::MessageTooLarge => Self::too_large_for_caller(format_args!("more than {bytes_max}"), bytes_max),
+            _ => Self::not_encoded(failure, None),
         }
     }
 
     /// Logs why a result cannot be sent, with the text of the handler's error, and returns the reply in its place.
     #[cold]
-    pub(crate) fn not_encoded(failure: &RpcError, handler_error: Option<String>) -> Self {
+    fn not_encoded(failure: &RpcError, handler_error: Option<String>) -> Self {
         let reason = chain(failure);
         let cause = handler_error.map_or_else(|| reason.clone(), |error| format!("{error} ({reason})"));
         // The caller can avoid this cause, by not using JSON.
@@ -174,7 +195,7 @@ impl Reply {
 
     /// Logs that a response of `length` bytes is more than the caller accepts, and returns the reply in its place.
     #[cold]
-    pub(crate) fn too_large(method: &str, length: usize, message_bytes_max: usize) -> Self {
+    pub(crate) fn too_large(method: &str, length: impl Display, message_bytes_max: usize) -> Self {
         static LOG: LogLimit = LogLimit::new();
         const EVENT: &str = "response too large";
         let text = format!("{length} bytes, the limit is {message_bytes_max}");
@@ -183,6 +204,12 @@ impl Reply {
             tracing::warn!(suppressed, "{EVENT}: {method} returned {text}: {advice}");
         }
         Self::status(Status::ResponseTooLarge, if text.len() <= message_bytes_max { text } else { String::new() })
+    }
+
+    /// Returns [`Reply::too_large`] for the call of the current handler.
+    #[cold]
+    pub(crate) fn too_large_for_caller(length: impl Display, message_bytes_max: usize) -> Self {
+        Self::too_large(Context::current().as_ref().map_or("a handler", Context::method), length, message_bytes_max)
     }
 
     /// Ensures that the message is not larger than the caller accepts. Replaces a larger response by an error.

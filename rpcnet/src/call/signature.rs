@@ -170,14 +170,27 @@ pub trait WireOutcome: MethodResult + Declared<Returned = Self, Result = Self> {
     /// Creates a successful result.
     fn from_value(value: Self::Ok) -> Self;
 
-    /// Encodes the result of a handler.
-    fn into_reply(self, encoding: Encoding) -> Reply;
+    /// Encodes the result of a handler, for a caller that accepts `bytes_max` bytes.
+    fn into_reply_within(self, encoding: Encoding, bytes_max: usize) -> Reply;
+
+    /// Encodes a result of any size.
+    fn into_reply(self, encoding: Encoding) -> Reply
+    where
+        Self: Sized,
+    {
+        self.into_reply_within(encoding, usize::MAX)
+    }
 
     /// Returns the function that encodes the items of a handler's stream.
     fn item_encoder<D: Declared<Result = Self>>(encoding: Encoding) -> EncodeItem<D::Returned>;
 
     /// Encodes the application error of a handler as the reply to the call.
-    fn error_reply(error: Self::Error, encoding: Encoding) -> Reply;
+    fn error_reply_within(error: Self::Error, encoding: Encoding, bytes_max: usize) -> Reply;
+
+    /// Encodes an application error of any size.
+    fn error_reply(error: Self::Error, encoding: Encoding) -> Reply {
+        Self::error_reply_within(error, encoding, usize::MAX)
+    }
 
     /// Decodes a value or the next item of a stream.
     fn decode_value(
@@ -202,30 +215,32 @@ impl<T: Payload, E: Payload + 'static> WireOutcome for Result<T, E> {
         Ok(value)
     }
 
-    fn into_reply(self, encoding: Encoding) -> Reply {
+    fn into_reply_within(self, encoding: Encoding, bytes_max: usize) -> Reply {
         match self {
-            Ok(value) => Reply::encode(Status::Ok, &value, encoding),
-            Err(error) => Self::error_reply(error, encoding),
+            Ok(value) => Reply::encode(Status::Ok, &value, encoding, bytes_max),
+            Err(error) => error_reply(error, encoding, bytes_max),
         }
     }
 
     fn item_encoder<D: Declared<Result = Self>>(encoding: Encoding) -> EncodeItem<D::Returned> {
         match encoding {
             Encoding::MessagePack | Encoding::Rows => |item, lists, out| {
-                let value = D::result(item).map_err(|error| Self::error_reply(error, Encoding::MessagePack))?;
-                wire::encode_item(&value, lists, out).map_err(item_not_encoded)
+                let bytes_max = lists.bytes_max();
+                let value = D::result(item).map_err(|error| error_reply(error, Encoding::MessagePack, bytes_max))?;
+                wire::encode_item(&value, lists, out).map_err(|error| Reply::value_not_encoded(&error, bytes_max))
             },
             #[cfg(feature = "json")]
-            Encoding::Json => |item, _, out| {
-                let value = D::result(item).map_err(|error| Self::error_reply(error, Encoding::Json))?;
-                wire::encode_json(&value, out).map_err(item_not_encoded)
+            Encoding::Json => |item, lists, out| {
+                let bytes_max = lists.bytes_max();
+                let value = D::result(item).map_err(|error| error_reply(error, Encoding::Json, bytes_max))?;
+                wire::encode_json(&value, bytes_max, out).map_err(|error| Reply::value_not_encoded(&error, bytes_max))
             },
         }
     }
 
     #[inline]
-    fn error_reply(error: E, encoding: Encoding) -> Reply {
-        error_reply(error, encoding)
+    fn error_reply_within(error: E, encoding: Encoding, bytes_max: usize) -> Reply {
+        error_reply(error, encoding, bytes_max)
     }
 
     #[inline]
@@ -263,13 +278,8 @@ fn typed_error<E: Payload + 'static>(error: RpcError, limits: ResponseLimits, re
 
 #[cold]
 #[inline(never)]
-fn error_reply<E: Payload + 'static>(error: E, encoding: Encoding) -> Reply {
+fn error_reply<E: Payload + 'static>(error: E, encoding: Encoding, bytes_max: usize) -> Reply {
     // Encoding a `HandlerError` replaces this with its message.
     Cause::set_message(&describe(&error));
-    Reply::encode_error(&error, encoding)
-}
-
-#[cold]
-fn item_not_encoded(error: RpcError) -> Reply {
-    Reply::not_encoded(&error, None)
+    Reply::encode_error(&error, encoding, bytes_max)
 }

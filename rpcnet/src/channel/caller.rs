@@ -148,7 +148,7 @@ impl<C: Channel> Caller<C> {
         let (names, encoding) = (S::DESCRIPTOR.arguments(), Encoding::MessagePack);
         let mut message = Vec::new();
         let call = arguments
-            .encode(names, encoding, &mut message)
+            .encode_within(names, encoding, self.channel.properties().response_bytes_max, &mut message)
             .and_then(|()| Arguments::decode(names, &message.into(), encoding, &ValueMemory::unlimited()))
             .map(|owned| self.resumable::<S, METHOD>(owned, advance));
         async move { call.map_err(|error| error.in_call(S::DESCRIPTOR.full_name()))?.await }
@@ -223,7 +223,9 @@ impl<C: Channel> Caller<C> {
         &self,
         arguments: &impl SentArguments,
     ) -> Result<Opening, RpcError> {
-        let encode = |encoding, out: &mut _| arguments.encode(S::DESCRIPTOR.arguments(), encoding, out);
+        // The server is not known yet. A channel has the same limit for requests as for responses.
+        let (names, bytes_max) = (S::DESCRIPTOR.arguments(), self.channel.properties().response_bytes_max);
+        let encode = |encoding, out: &mut _| arguments.encode_within(names, encoding, bytes_max, out);
         self.settings.open(&self.channel, Callee::typed(S::DESCRIPTOR, CalledSchema::of::<S>()), &encode)
     }
 
@@ -266,6 +268,10 @@ struct NamedArguments<A> {
 
 impl<A: SentArguments> Encode for NamedArguments<A> {
     fn encode(&self, encoding: Encoding, out: &mut Vec<u8>) -> Result<(), RpcError> {
-        self.arguments.encode(self.names, encoding, out)
+        self.encode_within(encoding, usize::MAX, out)
+    }
+
+    fn encode_within(&self, encoding: Encoding, bytes_max: usize, out: &mut Vec<u8>) -> Result<(), RpcError> {
+        self.arguments.encode_within(self.names, encoding, bytes_max, out)
     }
 }

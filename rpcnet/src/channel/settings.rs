@@ -51,8 +51,10 @@ impl CallSettings {
     ) -> Result<Body, RpcError> {
         CapturedMetadata::store(&self.response_metadata, None);
         let timeout = self.timeout.or(callee.method.and_then(Method::default_timeout));
-        let timeout = timeout.unwrap_or_else(|| channel.properties().default_timeout());
+        let properties = channel.properties();
+        let timeout = timeout.unwrap_or_else(|| properties.default_timeout());
         let mut call = UnaryCall::new(callee, timeout, self.metadata.clone());
+        call.request_bytes_max = properties.response_bytes_max;
         if let Some(forwarding) = &self.forwarding {
             call.is_forwarded = !forwarding.is_own_call;
             call.named_worker.clone_from(&forwarding.worker);

@@ -28,7 +28,6 @@ pub struct RequestSink {
     target: SinkTarget,
     /// The field names that were sent, in the encoding that the request head has selected.
     lists: SentLists,
-    message_bytes_max: usize,
 }
 
 /// Appends one encoded request to a buffer.
@@ -63,13 +62,13 @@ impl RequestSink {
             outbox.add(&mut frame);
         }
         let target = SinkTarget::Stream { outbox, frame, undelivered };
-        Self { target, lists: SentLists::new(encoding), message_bytes_max }
+        Self { target, lists: SentLists::new(encoding).with_bytes_max(message_bytes_max) }
     }
 
-    pub(crate) fn in_process(stream: Arc<LocalStream>, encoding: Encoding) -> Self {
+    pub(crate) fn in_process(stream: Arc<LocalStream>, encoding: Encoding, message_bytes_max: usize) -> Self {
         // The handler's new task waits for this thread, like a reader that was just woken.
         let target = SinkTarget::InProcess(LocalHandler { stream, was_waiting: true, is_finished: false });
-        Self { target, lists: SentLists::new(encoding), message_bytes_max: usize::MAX }
+        Self { target, lists: SentLists::new(encoding).with_bytes_max(message_bytes_max) }
     }
 
     /// Returns whether the call may have rows. Only valid while no request has been encoded with them.
@@ -113,7 +112,7 @@ impl RequestSink {
             SinkTarget::Stream { outbox, frame, .. } => {
                 let start = begin_message(frame);
                 let encoded = encode(&mut self.lists, frame)
-                    .and_then(|()| check_size(frame.len() - start.message(), self.message_bytes_max));
+                    .and_then(|()| check_size(frame.len() - start.message(), self.lists.bytes_max()));
                 match encoded {
                     Ok(()) => {
                         outbox.announce(frame.len() - start.message());
@@ -250,7 +249,7 @@ mod tests {
         let context = Context::new("", None, true, Origin::default(), Metadata::default());
         let handler = StreamingHandler::new(Arc::clone(&requests), Arc::new(MessageQueue::new(1)), context);
         let stream = LocalStream { handler, meter: Some(Box::new(LateReader(requests))) };
-        let mut sink = RequestSink::in_process(Arc::new(stream), Encoding::default());
+        let mut sink = RequestSink::in_process(Arc::new(stream), Encoding::default(), usize::MAX);
         sink.push(&|_, _| Ok(()))?;
         assert!(matches!(sink.target, SinkTarget::InProcess(LocalHandler { was_waiting: true, .. })));
         Ok(())

@@ -55,6 +55,8 @@ pub struct UnaryCall {
     pub(crate) paced_by: Option<Context>,
     /// The number of handlers that wait for this call.
     pub(crate) depth: u8,
+    /// The size limit of the channel. That of the server may be lower.
+    pub(crate) request_bytes_max: usize,
     pub(crate) waits_for_memory: Flag,
     pub(crate) is_late: Flag,
 }
@@ -160,6 +162,12 @@ pub trait Encode {
     /// Appends the encoded request to `out`. A request that is already encoded ignores `encoding`.
     fn encode(&self, encoding: Encoding, out: &mut Vec<u8>) -> Result<(), RpcError>;
 
+    /// Appends the request like [`Encode::encode`], but may stop with [`ErrorKind::MessageTooLarge`] after `bytes_max`.
+    fn encode_within(&self, encoding: Encoding, bytes_max: usize, out: &mut Vec<u8>) -> Result<(), RpcError> {
+        let _ = bytes_max;
+        self.encode(encoding, out)
+    }
+
     /// Returns the request without copying it, if it is already encoded and so large that it needs its own QUIC stream.
     fn large(&self) -> Option<Bytes> {
         None
@@ -167,15 +175,17 @@ pub trait Encode {
 }
 
 impl dyn Encode + Send + '_ {
-    /// Returns the size of the encoded request in bytes.
-    pub fn size(&self) -> usize {
+    /// Returns the size of the encoded request in bytes, or `bytes_max` if its encoding stops at this limit.
+    pub fn size(&self, bytes_max: usize) -> usize {
         if let Some(message) = self.large() {
             return message.len();
         }
         let mut scratch = Scratch::take();
         // The error is reported when the request is sent.
-        let _ = self.encode(Encoding::Rows, &mut scratch.bytes);
-        scratch.bytes.len()
+        match self.encode_within(Encoding::Rows, bytes_max, &mut scratch.bytes) {
+            Err(error) if error.kind() == ErrorKind::MessageTooLarge => bytes_max,
+            _ => scratch.bytes.len(),
+        }
     }
 }
 
@@ -230,6 +240,7 @@ impl UnaryCall {
             forwarded_user: None,
             named_worker: None,
             paced_by: None,
+            request_bytes_max: usize::MAX,
             depth: Context::depth_of_call(),
             waits_for_memory: Flag::default(),
             is_late: Flag::default(),

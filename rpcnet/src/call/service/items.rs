@@ -31,7 +31,6 @@ pin_project_lite::pin_project! {
         encode: EncodeItem<R>,
         lists: SentLists,
         messages: CountedMessages,
-        item_bytes_max: usize,
         writer: Writer,
         pace: Pace,
         step: Step,
@@ -61,9 +60,8 @@ impl<St, R> SendItems<St, R> {
         Self {
             items,
             encode,
-            lists: SentLists::new(encoding),
+            lists: SentLists::new(encoding).with_bytes_max(response_bytes_max),
             messages,
-            item_bytes_max: response_bytes_max,
             writer: Writer { responses, frame: Vec::new(), message_bytes: None, batch_bytes: 0, is_reserved: false },
             pace: Pace::Busy,
             step: Step::WaitForRoom,
@@ -100,7 +98,8 @@ impl<St: Stream<Item = R>, R> Future for SendItems<St, R> {
                         writer.free_large_buffer();
                         return Poll::Pending;
                     };
-                    let encode = |item| writer.encode(|out| (this.encode)(item, this.lists, out), *this.item_bytes_max);
+                    let bytes_max = this.lists.bytes_max();
+                    let encode = |item| writer.encode(|out| (this.encode)(item, this.lists, out), bytes_max);
                     if let Err(reply) = item.map_or_else(|| Err(end_of_stream()), encode) {
                         writer.finish();
                         return Poll::Ready(reply);
@@ -229,18 +228,13 @@ fn put_item(
     let start = begin_message(frame);
     let encoded = encode(frame).and_then(|()| {
         let length = frame.len() - start.message();
-        if length <= bytes_max { Ok(length) } else { Err(item_too_large(length, bytes_max)) }
+        if length <= bytes_max { Ok(length) } else { Err(Reply::too_large_for_caller(length, bytes_max)) }
     });
     match encoded {
         Ok(_) => end_message(frame, start),
         Err(_) => *frame = Vec::new(),
     }
     encoded
-}
-
-#[cold]
-fn item_too_large(length: usize, bytes_max: usize) -> Reply {
-    Reply::too_large(Context::current().as_ref().map_or("a stream", Context::method), length, bytes_max)
 }
 
 /// Empties `frame`. A small buffer is kept for the next item.

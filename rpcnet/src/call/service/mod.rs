@@ -195,7 +195,7 @@ impl EncodedCall {
             drop(self);
             let output = DeclaredOf::<S, METHOD>::result(handler(arguments).await);
             drop(reserved);
-            output.into_reply(encoding).with_response_metadata()
+            output.into_reply_within(encoding, Context::current_response_bytes_max()).with_response_metadata()
         }
     }
 
@@ -236,7 +236,7 @@ impl EncodedCall {
                 Ok((arguments, reserved, streams)) => {
                     let requests = Streaming::new(&streams, wire::item_decoder(encoding)).beside(&reserved);
                     let output = DeclaredOf::<S, METHOD>::result(handler(arguments, requests).await);
-                    output.into_reply(encoding).with_response_metadata()
+                    output.into_reply_within(encoding, streams.response_bytes_max).with_response_metadata()
                 }
                 Err(refusal) => refusal,
             }
@@ -335,7 +335,7 @@ async fn send_items<D: Declared<Result: WireOutcome>, St: Stream<Item = D::Retur
 ) -> Reply {
     let reply = match begun {
         Ok(items) => SendItems::new(items, D::Result::item_encoder::<D>(encoding), encoding, streams).await,
-        Err(error) => D::Result::error_reply(error, encoding),
+        Err(error) => D::Result::error_reply_within(error, encoding, streams.response_bytes_max),
     };
     reply.with_response_metadata()
 }

@@ -48,7 +48,7 @@ impl<'a> Request<'a> {
 
     pub(super) fn size(&mut self) -> usize {
         match self {
-            Self::Unary(_, message) => message.size(),
+            Self::Unary(call, message) => message.size(call.request_bytes_max),
             Self::Streaming(_, first) => first.map_or(0, <[u8]>::len),
         }
     }

@@ -203,7 +203,7 @@ impl Connection {
             return self.submit_large((permit, None), call, fields, message).map(Submitted::Sent);
         }
         let mut scratch = Scratch::take();
-        request.encode(fields.encoding, &mut scratch.bytes)?;
+        request.encode_within(fields.encoding, self.request_bytes_max, &mut scratch.bytes)?;
         let bytes = scratch.bytes.len();
         self.check_request_size(bytes)?;
         if bytes > LANE_MESSAGE_BYTES_MAX || call.waits_for_memory() {

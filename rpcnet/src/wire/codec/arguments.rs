@@ -16,6 +16,7 @@ use super::json;
 use super::{
     Body, Payload, ReceivedLists, ValueMemory, decode,
     encode::{self, EncodeError},
+    size_limit,
     validation::Undecodable,
 };
 use crate::{
@@ -43,7 +44,19 @@ pub trait Arguments: StandsFor<Self> + Sized {
 pub trait SentArguments: Send {
     /// Encodes the arguments as a map with `names` as its keys, and appends it to `out`.
     #[doc(hidden)]
-    fn encode(&self, names: &[&'static str], encoding: Encoding, out: &mut Vec<u8>) -> Result<(), RpcError>;
+    fn encode(&self, names: &[&'static str], encoding: Encoding, out: &mut Vec<u8>) -> Result<(), RpcError> {
+        self.encode_within(names, encoding, usize::MAX, out)
+    }
+
+    /// Encodes the arguments, but stops with [`ErrorKind::MessageTooLarge`] soon after `bytes_max` bytes.
+    #[doc(hidden)]
+    fn encode_within(
+        &self,
+        names: &[&'static str],
+        encoding: Encoding,
+        bytes_max: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<(), RpcError>;
 }
 
 /// Arguments that encode like `Owned`. If those cannot be sent, rustc has reported that, and does not check this bound.
@@ -52,13 +65,19 @@ pub trait StandsFor<Owned>: SentArguments {}
 macro_rules! tuples {
     ($(($($T:ident $value:ident $index:tt),*))*) => {$(
         impl<$($T: Serialize + Send),*> SentArguments for ($($T,)*) {
-            fn encode(&self, names: &[&'static str], encoding: Encoding, out: &mut Vec<u8>) -> Result<(), RpcError> {
-                encode::write_single(out, encoding, |encoder| {
+            fn encode_within(
+                &self,
+                names: &[&'static str],
+                encoding: Encoding,
+                bytes_max: usize,
+                out: &mut Vec<u8>,
+            ) -> Result<(), RpcError> {
+                encode::write_single(out, encoding, bytes_max, |encoder| {
                     encoder.map_header(names.len()).map_err(not_encoded)?;
                     $(
                         let name = names[$index];
                         if let Err(error) = name.serialize(&mut *encoder).and_then(|()| self.$index.serialize(&mut *encoder)) {
-                            return Err(argument_not_encoded(name, error));
+                            return Err(argument_not_encoded(name, error, bytes_max));
                         }
                     )*
                     Ok(())
@@ -283,7 +302,10 @@ fn not_encoded(error: EncodeError) -> RpcError {
     RpcError::new(ErrorKind::Serialization, Executed::No, "cannot encode the arguments").with_source(error)
 }
 
-fn argument_not_encoded(name: &str, error: EncodeError) -> RpcError {
+fn argument_not_encoded(name: &str, error: EncodeError, bytes_max: usize) -> RpcError {
+    if error.is_too_large() {
+        return size_limit::exceeded(bytes_max);
+    }
     let message = format!("cannot encode the argument `{name}`");
     RpcError::new(ErrorKind::Serialization, Executed::No, message).with_source(error)
 }

@@ -15,7 +15,7 @@ use std::{fmt, io::Write};
 use serde::{Serialize, Serializer, ser};
 
 use self::containers::{CountedContainer, Kind, Struct};
-use super::{copy, marker::*, number_text::NUMBER_NAME, spare};
+use super::{copy, marker::*, number_text::NUMBER_NAME, size_limit, spare};
 use crate::wire::proto::Encoding;
 
 /// The serializer, which appends one message to a buffer.
@@ -24,6 +24,8 @@ pub(super) struct Encoder<'a> {
     lists: &'a mut SentLists,
     /// Whether structs are probably repeated here. A single struct is smaller and faster as a map.
     repeats: bool,
+    /// The length of `out` beyond which encoding stops.
+    end_max: usize,
 }
 
 /// Appends a message that belongs to no stream.
@@ -31,9 +33,10 @@ pub(super) struct Encoder<'a> {
 pub(super) fn write_single<E>(
     out: &mut Vec<u8>,
     encoding: Encoding,
+    bytes_max: usize,
     write_value: impl Fn(&mut Encoder<'_>) -> Result<(), E>,
 ) -> Result<(), E> {
-    write(out, &mut SentLists::new(encoding), false, write_value)
+    write(out, &mut SentLists::new(encoding).with_bytes_max(bytes_max), false, write_value)
 }
 
 /// Appends the message that `write` encodes to `out`. `repeats` is `true` for an item of a stream.
@@ -45,8 +48,9 @@ pub(super) fn write<E>(
     write: impl Fn(&mut Encoder<'_>) -> Result<(), E>,
 ) -> Result<(), E> {
     let start = out.len();
+    let end_max = start.saturating_add(size_limit::room(lists.bytes_max()));
     loop {
-        write(&mut Encoder { out, lists, repeats })?;
+        write(&mut Encoder { out, lists, repeats, end_max })?;
         if lists.end_message(out, start) {
             return Ok(());
         }
@@ -55,6 +59,18 @@ pub(super) fn write<E>(
 }
 
 impl Encoder<'_> {
+    /// Returns the number of bytes after which encoding stops.
+    #[inline]
+    fn room(&self) -> usize {
+        self.end_max.saturating_sub(self.out.len())
+    }
+
+    /// Fails if the message would be too large with `bytes` more bytes.
+    #[inline(always)]
+    fn check_room(&self, bytes: usize) -> Result<(), EncodeError> {
+        if self.out.len().saturating_add(bytes) > self.end_max { Err(EncodeError::too_large()) } else { Ok(()) }
+    }
+
     /// Appends a marker and up to 8 bytes, with one check of the buffer's capacity.
     #[inline(always)]
     fn scalar<const N: usize>(&mut self, marker: u8, bytes: [u8; N]) -> Result<(), EncodeError> {
@@ -175,12 +191,18 @@ impl<'a, 'b> Serializer for &'a mut Encoder<'b> {
 
     #[inline]
     fn serialize_str(self, value: &str) -> Result<(), EncodeError> {
+        if value.len() > usize::from(u8::MAX) {
+            self.check_room(value.len())?;
+        }
         write_string(self.out, value)
     }
 
     #[inline]
     fn serialize_bytes(self, value: &[u8]) -> Result<(), EncodeError> {
-        let Ok(length) = u8::try_from(value.len()) else { return write_long_bytes(self.out, value) };
+        let Ok(length) = u8::try_from(value.len()) else {
+            self.check_room(value.len())?;
+            return write_long_bytes(self.out, value);
+        };
         self.out.extend_from_slice(&[BIN_8, length]);
         self.out.extend_from_slice(value);
         Ok(())
@@ -393,9 +415,20 @@ fn replace_header(
 #[error("{0}")]
 pub(crate) struct EncodeError(Box<Box<str>>);
 
-#[cfg(feature = "json")]
 impl EncodeError {
+    #[cold]
+    #[inline(never)]
+    fn too_large() -> Self {
+        ser::Error::custom(size_limit::EXCEEDED)
+    }
+
+    /// Returns whether encoding has stopped at the size limit. A value may have added its own text to the error.
+    pub(super) fn is_too_large(&self) -> bool {
+        self.0.contains(size_limit::EXCEEDED)
+    }
+
     /// Returns whether the value contains a `RawValue`.
+    #[cfg(feature = "json")]
     pub(super) fn is_raw_json(&self) -> bool {
         **self.0 == *RAW_JSON_REFUSED
     }

@@ -19,7 +19,7 @@ use serde_json::{Deserializer, Error, de::SliceRead};
 
 pub(super) use self::text_bytes::Rewriter;
 use self::{refusals::Recorded, representable::IsRepresentable, watched::Watch, wrappers::Limited};
-use super::{Cursor, DEPTH, Payload, ReceivedLists, ResponseLimits, SentLists, ValueMemory, undecodable};
+use super::{Cursor, DEPTH, Payload, ReceivedLists, ResponseLimits, SentLists, ValueMemory, size_limit, undecodable};
 use crate::{ErrorKind, Executed, RpcError, wire::proto::Encoding};
 
 /// The reason why a value has no form in JSON.
@@ -29,11 +29,17 @@ pub const NOT_REPRESENTABLE: &str = "JSON cannot represent `Some(None)`, infinit
 ///
 /// # Errors
 ///
-/// Returns an error if decoding the text would result in a different value: see [`changes`].
-pub(crate) fn encode<T: Payload>(value: &T, out: &mut Vec<u8>) -> Result<(), RpcError> {
+/// Returns an error if decoding the text would result in a different value: see [`changes`]. Stops with
+/// [`ErrorKind::MessageTooLarge`] soon after `bytes_max` bytes.
+pub(crate) fn encode<T: Payload>(value: &T, bytes_max: usize, out: &mut Vec<u8>) -> Result<(), RpcError> {
     let start = out.len();
-    let watch = Watch::default();
-    let reason = match watch.write(value, out) {
+    let watch = Watch::new(bytes_max);
+    let written = watch.write(value, out);
+    if watch.is_too_large.get() {
+        out.truncate(start);
+        return Err(size_limit::exceeded(bytes_max));
+    }
+    let reason = match written {
         Ok(()) if !(watch.has_false_null.get() && changes(value, &out[start..])) => return Ok(()),
         Ok(()) => NOT_REPRESENTABLE.to_owned(),
         Err(error) => error.to_string(),
@@ -71,7 +77,7 @@ pub(crate) fn convert(message: &[u8], limits: ResponseLimits, out: &mut Vec<u8>)
         let message = format!("cannot encode the value that an interceptor has returned: {NOT_REPRESENTABLE}");
         return Err(RpcError::new(ErrorKind::Serialization, Executed::Maybe, message));
     }
-    encode(&value, out)
+    encode(&value, usize::MAX, out)
 }
 
 /// Returns the JSON text of a response without decoding its value.

@@ -27,6 +27,7 @@ mod marker;
 mod number_text;
 mod payload;
 mod scratch;
+mod size_limit;
 mod spare;
 #[cfg(feature = "json")]
 mod transcode;
@@ -72,13 +73,26 @@ pub(crate) fn encode<T: Serialize>(value: &T, out: &mut Vec<u8>) -> Result<(), R
 /// Appends the encoding of `value` to `out`, with rows if `encoding` allows them.
 #[inline]
 pub(crate) fn encode_as<T: Serialize>(value: &T, encoding: Encoding, out: &mut Vec<u8>) -> Result<(), RpcError> {
-    encode::write_single(out, encoding, |encoder| value.serialize(encoder)).map_err(unencodable::<T>)
+    encode_within(value, encoding, usize::MAX, out)
+}
+
+/// Appends `value` like [`encode_as`], but stops with [`ErrorKind::MessageTooLarge`] soon after `bytes_max` bytes.
+#[inline]
+pub(crate) fn encode_within<T: Serialize>(
+    value: &T,
+    encoding: Encoding,
+    bytes_max: usize,
+    out: &mut Vec<u8>,
+) -> Result<(), RpcError> {
+    encode::write_single(out, encoding, bytes_max, |encoder| value.serialize(encoder))
+        .map_err(|error| encoding_error(type_name::<T>(), error, bytes_max))
 }
 
 /// Appends the next item of a stream to `out`. If this fails, or the item is not sent, the stream must end.
 #[inline]
 pub(crate) fn encode_item<T: Serialize>(item: &T, lists: &mut SentLists, out: &mut Vec<u8>) -> Result<(), RpcError> {
-    encode::write(out, lists, true, |encoder| item.serialize(encoder)).map_err(unencodable::<T>)
+    encode::write(out, lists, true, |encoder| item.serialize(encoder))
+        .map_err(|error| encoding_error(type_name::<T>(), error, lists.bytes_max()))
 }
 
 /// Decodes a `T` from the start of a message. Any bytes after the value are ignored, as unknown fields are.
@@ -133,13 +147,11 @@ pub(crate) fn item_decoder<T: Payload>(encoding: Encoding) -> DecodeItem<T> {
 /// Decodes an item of a stream of requests.
 pub(crate) type DecodeItem<T> = fn(&Bytes, &mut ReceivedLists, &ValueMemory<'_>) -> Result<T, RpcError>;
 
-#[inline]
-fn unencodable<T>(error: encode::EncodeError) -> RpcError {
-    encoding_error(type_name::<T>(), error)
-}
-
 #[cold]
-fn encoding_error(type_name: &str, error: encode::EncodeError) -> RpcError {
+fn encoding_error(type_name: &str, error: encode::EncodeError, bytes_max: usize) -> RpcError {
+    if error.is_too_large() {
+        return size_limit::exceeded(bytes_max);
+    }
     RpcError::new(ErrorKind::Serialization, Executed::No, format!("cannot encode a `{type_name}`")).with_source(error)
 }
 

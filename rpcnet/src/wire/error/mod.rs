@@ -633,7 +633,7 @@ impl RpcError {
     }
 
     /// Creates the error for a request that is not sent because the server would refuse it.
-    pub(crate) fn request_too_large(length: usize, bytes_max: usize) -> Self {
+    pub(crate) fn request_too_large(length: impl fmt::Display, bytes_max: usize) -> Self {
         let message = format!(
             "the request has {length} bytes, but the maximum is {bytes_max}: increase it with `with_max_message_size` on \
              both sides"

@@ -200,6 +200,7 @@ impl SerializeSeq for CountedContainer<'_, '_> {
 
     #[inline]
     fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), EncodeError> {
+        self.encoder.check_room(0)?;
         self.written += 1;
         value.serialize(&mut *self.encoder)
     }
@@ -216,6 +217,7 @@ impl SerializeMap for CountedContainer<'_, '_> {
 
     #[inline]
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), EncodeError> {
+        self.encoder.check_room(0)?;
         self.written += 1;
         key.serialize(&mut *self.encoder)
     }

@@ -24,6 +24,8 @@ pub struct SentLists {
     name_bytes: usize,
     /// The encoded lists that the current message has to start with.
     unsent: Vec<u8>,
+    /// The size limit of each message, soon after which its encoding stops.
+    bytes_max: usize,
 }
 
 #[derive(Debug)]
@@ -48,7 +50,19 @@ impl SentLists {
     #[inline]
     pub(crate) fn new(encoding: Encoding) -> Self {
         let free = if encoding == Encoding::Rows { LISTS_MAX } else { 0 };
-        Self { nodes: Vec::new(), free, defined: 0, name_bytes: 0, unsent: Vec::new() }
+        Self { nodes: Vec::new(), free, defined: 0, name_bytes: 0, unsent: Vec::new(), bytes_max: usize::MAX }
+    }
+
+    /// Sets the size limit of each message.
+    #[inline]
+    pub(crate) fn with_bytes_max(mut self, bytes_max: usize) -> Self {
+        self.bytes_max = bytes_max;
+        self
+    }
+
+    #[inline]
+    pub(crate) fn bytes_max(&self) -> usize {
+        self.bytes_max
     }
 
     /// Returns whether a further list can be defined.
@@ -160,7 +174,7 @@ impl SentLists {
 
     fn insert_unsent(&mut self, out: &mut Vec<u8>, start: usize) -> bool {
         if self.nodes.iter().any(|node| node.name.len() > NAME_BYTES_MAX) {
-            *self = Self::new(Encoding::MessagePack);
+            *self = Self::new(Encoding::MessagePack).with_bytes_max(self.bytes_max);
             return false;
         }
         let end = out.len();
@@ -170,7 +184,7 @@ impl SentLists {
         out[start..start + length].copy_from_slice(&self.unsent);
         self.unsent.clear();
         if self.name_bytes > KEPT_LIST_BYTES_MAX {
-            *self = Self::new(Encoding::Rows);
+            *self = Self::new(Encoding::Rows).with_bytes_max(self.bytes_max);
         }
         true
     }

@@ -21,7 +21,10 @@ pub(super) fn write<T: Serialize>(
     let Some(first) = items.next() else {
         return Kind::Array.write_header(encoder.out, 0);
     };
-    let fixed = if length > 0 && most == Some(length) { Fixed::of(&first) } else { None };
+    let exact_length = if most == Some(length) { length } else { 0 };
+    // Each item takes at least one byte.
+    encoder.check_room(exact_length)?;
+    let fixed = if exact_length > 0 { Fixed::of(&first) } else { None };
     let start = encoder.out.len();
     let mut array;
     let mut next = Some(first);
@@ -34,10 +37,13 @@ pub(super) fn write<T: Serialize>(
         array = binary_to_array(encoder, start, run.written, length)?;
         next = run.other;
     } else {
+        // Later items may be smaller than a float. So the run ends at the size limit, and the loop below decides.
+        let room = encoder.room();
+        let fitting = |float_bytes: usize| length.min(1 + room / (1 + float_bytes));
         array = CountedContainer::begin(encoder, Kind::Array, length)?;
         let run = match (fixed.and_then(Fixed::f32), fixed.and_then(Fixed::f64)) {
-            (Some(float), _) => write_run(array.out(), Some(F32), float, length, &mut items, Fixed::f32),
-            (_, Some(float)) => write_run(array.out(), Some(F64), float, length, &mut items, Fixed::f64),
+            (Some(float), _) => write_run(array.out(), Some(F32), float, fitting(float.len()), &mut items, Fixed::f32),
+            (_, Some(float)) => write_run(array.out(), Some(F64), float, fitting(float.len()), &mut items, Fixed::f64),
             _ => Run { written: 0, other: next },
         };
         array.count(run.written);

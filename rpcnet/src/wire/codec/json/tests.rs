@@ -165,7 +165,7 @@ fn string_does_not_become_buffered_bytes() {
 
 fn written<T: Payload>(value: &T) -> Result<String, RpcError> {
     let mut out = Vec::new();
-    super::encode(value, &mut out).map(|()| String::from_utf8(out).expect("text"))
+    super::encode(value, usize::MAX, &mut out).map(|()| String::from_utf8(out).expect("text"))
 }
 
 #[test]

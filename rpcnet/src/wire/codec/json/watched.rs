@@ -1,20 +1,40 @@
-//! Writes JSON text, and notices the values that serde_json writes as `null` although they are something else.
+//! Writes JSON text up to a size limit, and notices the values that serde_json writes as `null` although they are
+//! something else.
 
-use std::{cell::Cell, fmt::Display};
+use std::{cell::Cell, fmt::Display, io};
 
 use serde::ser::{self, Serialize, Serializer};
 
+use crate::wire::codec::size_limit;
+
 /// The observations of one writing.
-#[derive(Default)]
 pub(super) struct Watch {
+    /// The number of bytes after which writing stops.
+    room: Cell<usize>,
+    pub(super) is_too_large: Cell<bool>,
     /// Whether the value contains `Some(None)`, infinity or NaN.
     pub(super) has_false_null: Cell<bool>,
 }
 
 impl Watch {
+    #[inline]
+    pub(super) fn new(bytes_max: usize) -> Self {
+        Self { room: size_limit::room(bytes_max).into(), is_too_large: false.into(), has_false_null: false.into() }
+    }
+
     /// Appends the JSON text of `value` to `out`.
     pub(super) fn write<T: Serialize>(&self, value: &T, out: &mut Vec<u8>) -> serde_json::Result<()> {
-        serde_json::to_writer(out, &self.wrap(value))
+        serde_json::to_writer(Writer { out, watch: self }, &self.wrap(value))
+    }
+
+    /// Returns the room after `bytes` more bytes. Returns `None` if the text is then too large.
+    #[inline]
+    fn room_after(&self, bytes: usize) -> Option<usize> {
+        let room = self.room.get().checked_sub(bytes);
+        if room.is_none() {
+            self.is_too_large.set(true);
+        }
+        room
     }
 
     #[inline]
@@ -27,6 +47,30 @@ impl Watch {
         if is_false_null {
             self.has_false_null.set(true);
         }
+    }
+}
+
+/// Appends text to a buffer while the [`Watch`] has room.
+struct Writer<'a> {
+    out: &'a mut Vec<u8>,
+    watch: &'a Watch,
+}
+
+impl io::Write for Writer<'_> {
+    #[inline]
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.write_all(bytes).map(|()| bytes.len())
+    }
+
+    #[inline]
+    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.watch.room.set(self.watch.room_after(bytes.len()).ok_or(io::ErrorKind::StorageFull)?);
+        self.out.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 
@@ -104,7 +148,6 @@ impl<'w, S: Serializer> Serializer for Watched<'w, S> {
         serialize_u64(value: u64);
         serialize_u128(value: u128);
         serialize_char(value: char);
-        serialize_str(value: &str);
         serialize_bytes(value: &[u8]);
         serialize_unit_variant(name: Name, index: u32, variant: Name);
     }
@@ -128,6 +171,15 @@ impl<'w, S: Serializer> Serializer for Watched<'w, S> {
         serialize_map(length: Option<usize>) -> SerializeMap;
         serialize_struct(name: Name, length: usize) -> SerializeStruct;
         serialize_struct_variant(name: Name, index: u32, variant: Name, length: usize) -> SerializeStructVariant;
+    }
+
+    /// Checks the length first, because serde_json searches the whole string for escapes before it writes.
+    #[inline]
+    fn serialize_str(self, value: &str) -> Result<S::Ok, S::Error> {
+        match self.watch.room_after(value.len()) {
+            Some(_) => self.inner.serialize_str(value),
+            None => Err(ser::Error::custom(size_limit::EXCEEDED)),
+        }
     }
 
     #[inline]

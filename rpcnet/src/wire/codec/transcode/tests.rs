@@ -17,7 +17,7 @@ fn message(value: &impl Serialize) -> Vec<u8> {
 
 fn text(value: &impl Payload) -> String {
     let mut out = Vec::new();
-    encode_json(value, &mut out).expect("a value that JSON can represent");
+    encode_json(value, usize::MAX, &mut out).expect("a value that JSON can represent");
     String::from_utf8(out).expect("text")
 }
 
