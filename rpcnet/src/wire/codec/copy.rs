@@ -11,6 +11,15 @@ pub(super) fn append(out: &mut Vec<u8>, bytes: &[u8]) {
     if out.len() + bytes.len() < YIELD_BYTES { out.extend_from_slice(bytes) } else { append_in_parts(out, bytes) }
 }
 
+/// Appends a part of a long text to `out`, and yields like [`append`].
+pub(super) fn append_text(out: &mut String, text: &str) {
+    let has_crossed = out.len() % YIELD_BYTES + text.len() >= YIELD_BYTES;
+    out.push_str(text);
+    if has_crossed {
+        thread::yield_now();
+    }
+}
+
 fn append_in_parts(out: &mut Vec<u8>, mut bytes: &[u8]) {
     out.reserve(bytes.len());
     while let Some((part, rest)) = bytes.split_at_checked(YIELD_BYTES - out.len() % YIELD_BYTES) {

@@ -170,6 +170,36 @@ impl<'de> Cursor<'de> {
         self.short_string(|bytes| String::from_utf8(bytes.to_vec()).ok())
     }
 
+    /// Copies the next `length` bytes as text. Returns `None`, and consumes nothing, if they are missing or not UTF-8.
+    ///
+    /// Each buffer is validated before its copy, because only the standard library's slower check converts a `Vec`.
+    pub(super) fn copy_text(&mut self, length: usize) -> Option<String> {
+        self.clone().skip(length).ok()?;
+        let mut cursor = self.clone();
+        let mut text = String::with_capacity(length);
+        while text.len() < length {
+            let part = cursor.take_characters(length - text.len())?;
+            copy::append_text(&mut text, simdutf8::basic::from_utf8(&part).ok()?);
+        }
+        *self = cursor;
+        Some(text)
+    }
+
+    /// Takes 1 to `bytes_max` bytes, which end with a whole character if the text is valid.
+    fn take_characters(&mut self, bytes_max: usize) -> Option<Cow<'de, [u8]>> {
+        let first = self.peek().ok()?;
+        if bytes_max <= self.current.len() {
+            return self.take(bytes_max).ok();
+        }
+        // The last character may continue in the next buffer. Its first byte tells its size, and its other bytes
+        // start with the bits `10`.
+        let bytes = match self.current.iter().rposition(|byte| byte.leading_ones() != 1)? {
+            0 => (first.leading_ones() as usize).clamp(1, bytes_max),
+            last_start => last_start,
+        };
+        self.take(bytes).ok()
+    }
+
     /// Reads binary data of up to 255 bytes. Returns `None` for other values, and at the end of the current buffer.
     #[inline(always)]
     pub(super) fn short_binary(&mut self) -> Option<&'de [u8]> {
@@ -261,6 +291,25 @@ mod tests {
         assert_eq!(cursor.array().expect("across pieces"), *b"cdef");
         assert!(matches!(cursor.peek(), Err(DecodeError::Truncated)));
         assert!(matches!(cursor.take(0), Ok(Cow::Borrowed(b""))));
+    }
+
+    #[test]
+    fn text_is_validated_like_a_whole_string_wherever_its_buffers_end() {
+        let valid = "aä€😀ä😀€a".as_bytes();
+        let damaged = (0..valid.len()).flat_map(|index| {
+            [b'a', 0x80, 0xc3, 0xf0, 0xff].map(|byte| [&valid[..index], &[byte], &valid[index + 1..]].concat())
+        });
+        for bytes in damaged.chain([valid.to_vec()]) {
+            for piece_bytes in 1..=bytes.len() {
+                let pieces: Vec<_> = bytes.chunks(piece_bytes).map(Bytes::copy_from_slice).collect();
+                for length in 0..=bytes.len() + 1 {
+                    let mut cursor = Cursor::new(&[], &pieces);
+                    let expected = bytes.get(..length).and_then(|text| str::from_utf8(text).ok());
+                    assert_eq!(cursor.copy_text(length).as_deref(), expected);
+                    assert_eq!(cursor.bytes_left(), bytes.len() - expected.map_or(0, str::len));
+                }
+            }
+        }
     }
 
     #[test]

@@ -15,7 +15,7 @@ use std::cell::RefCell;
 
 use bytes::Bytes;
 use serde::de::{DeserializeOwned, Error as _, IgnoredAny};
-use serde_json::{Deserializer, Error, de::SliceRead};
+use serde_json::{Deserializer, Error, de::StrRead};
 
 pub(super) use self::text_bytes::Rewriter;
 use self::{refusals::Recorded, representable::IsRepresentable, watched::Watch, wrappers::Limited};
@@ -24,6 +24,8 @@ use crate::{ErrorKind, Executed, RpcError, wire::proto::Encoding};
 
 /// The reason why a value has no form in JSON.
 pub const NOT_REPRESENTABLE: &str = "JSON cannot represent `Some(None)`, infinity or NaN";
+
+const NOT_UTF8: &str = "the text is not UTF-8";
 
 /// Appends the JSON text of `value` to `out`.
 ///
@@ -82,7 +84,7 @@ pub(crate) fn convert(message: &[u8], limits: ResponseLimits, out: &mut Vec<u8>)
 
 /// Returns the JSON text of a response without decoding its value.
 pub(crate) fn response_text(message: Cursor<'_>, _: &mut ReceivedLists, _: ResponseLimits) -> Result<String, RpcError> {
-    json_text(message.into_vec().into())
+    checked_text(message)
 }
 
 /// Converts a response to text.
@@ -91,8 +93,13 @@ pub(crate) fn response_text(message: Cursor<'_>, _: &mut ReceivedLists, _: Respo
 ///
 /// Returns an error if the response is not JSON.
 pub(crate) fn json_text(message: Bytes) -> Result<String, RpcError> {
+    checked_text(Cursor::from(&message[..]))
+}
+
+fn checked_text(mut message: Cursor<'_>) -> Result<String, RpcError> {
     let invalid = || RpcError::new(ErrorKind::Serialization, Executed::Yes, "the response is not JSON");
-    let text = String::from_utf8(message.into()).map_err(|error| invalid().with_source(error))?;
+    let length = message.bytes_left();
+    let text = message.copy_text(length).ok_or_else(|| invalid().with_source(Error::custom(NOT_UTF8)))?;
     serde_json::from_str::<IgnoredAny>(&text).map_err(|error| invalid().with_source(error))?;
     Ok(text)
 }
@@ -101,7 +108,7 @@ pub(crate) fn json_text(message: Bytes) -> Result<String, RpcError> {
 pub(super) fn read<'de, T>(
     text: &'de [u8],
     memory: &ValueMemory<'_>,
-    read: impl Fn(Limited<'_, &mut Deserializer<SliceRead<'de>>>) -> Result<T, Recorded<Error>>,
+    read: impl Fn(Limited<'_, &mut Deserializer<StrRead<'de>>>) -> Result<T, Recorded<Error>>,
 ) -> Result<T, Error> {
     read_with_buffers(text, memory, read).map(|(value, _)| value)
 }
@@ -110,7 +117,7 @@ pub(super) fn read<'de, T>(
 pub(super) fn read_exactly<'de, T>(
     text: &'de [u8],
     memory: &ValueMemory<'_>,
-    read: impl Fn(Limited<'_, &mut Deserializer<SliceRead<'de>>>) -> Result<T, Recorded<Error>>,
+    read: impl Fn(Limited<'_, &mut Deserializer<StrRead<'de>>>) -> Result<T, Recorded<Error>>,
     write: impl Fn(&T, &mut Rewriter<'_>) -> Result<(), Error>,
 ) -> Result<T, Error> {
     let (value, has_buffer) = read_with_buffers(text, memory, read)?;
@@ -124,14 +131,16 @@ pub(super) fn read_exactly<'de, T>(
 fn read_with_buffers<'de, T>(
     text: &'de [u8],
     memory: &ValueMemory<'_>,
-    read: impl Fn(Limited<'_, &mut Deserializer<SliceRead<'de>>>) -> Result<T, Recorded<Error>>,
+    read: impl Fn(Limited<'_, &mut Deserializer<StrRead<'de>>>) -> Result<T, Recorded<Error>>,
 ) -> Result<(T, bool), Error> {
+    // serde_json would check each string with the standard library, which is far slower unless the text is ASCII.
+    let characters = simdutf8::basic::from_utf8(text).map_err(|_| not_utf8(text))?;
     let mut value = None;
     memory.with_enough_stack(|| {
         conversions::read_until_accepted(text, memory, &mut |conversions| {
             // The value of an earlier reading is no longer counted in `memory`.
             value = None;
-            let mut deserializer = Deserializer::from_slice(text);
+            let mut deserializer = Deserializer::from_str(characters);
             // `Limited` applies the limit of `memory` instead.
             deserializer.disable_recursion_limit();
             let failed = RefCell::default();
@@ -142,6 +151,13 @@ fn read_with_buffers<'de, T>(
         })
     })?;
     value.ok_or_else(|| Error::custom("the text has no value"))
+}
+
+/// Returns serde_json's error for a text that is not UTF-8, which has the position.
+#[cold]
+fn not_utf8(text: &[u8]) -> Error {
+    // This type reads all strings, and keeps none.
+    serde_json::from_slice::<IsRepresentable>(text).err().unwrap_or_else(|| Error::custom(NOT_UTF8))
 }
 
 /// Returns whether decoding `text` would result in a different value than `value`.

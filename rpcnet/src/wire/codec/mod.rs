@@ -221,6 +221,16 @@ mod tests {
     }
 
     #[test]
+    fn a_large_byte_vector_is_decoded_without_growing() {
+        let bytes: Vec<u8> = (0..=250).cycle().take(1_100_000).collect();
+        let message = encoded(&bytes);
+        assert!(message == encoded(&Bytes::from(bytes.clone())));
+        let decoded = decode::<Vec<u8>>(&*message).expect("bytes");
+        assert!(decoded == bytes);
+        assert_eq!(decoded.capacity(), bytes.len());
+    }
+
+    #[test]
     fn unknown_fields_are_ignored_and_missing_fields_take_their_default() {
         #[derive(Serialize)]
         struct Newer {

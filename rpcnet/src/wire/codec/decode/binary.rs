@@ -1,9 +1,9 @@
 //! Decodes binary data as a sequence of numbers.
 
-use std::{marker::PhantomData, slice::Iter};
+use std::{any::type_name, borrow::Cow, marker::PhantomData, slice::Iter};
 
 use serde::{
-    de::{Deserialize, DeserializeSeed, Deserializer, SeqAccess, Visitor},
+    de::{Deserialize, DeserializeSeed, Deserializer, Error as _, SeqAccess, Visitor},
     forward_to_deserialize_any,
 };
 
@@ -13,8 +13,35 @@ use crate::wire::codec::{
     value_memory::ValueMemory,
 };
 
+/// Passes `bytes` to a visitor as a sequence, with `depth` containers around it.
+#[inline]
+pub(super) fn visit_sequence<'de, V: Visitor<'de>>(
+    bytes: Cow<'_, [u8]>,
+    depth: u16,
+    memory: &ValueMemory<'_>,
+    visitor: V,
+) -> Result<V::Value, DecodeError> {
+    if !collects_bytes::<V>() {
+        return visitor.visit_seq(ByteSequence::new(&bytes, depth, memory));
+    }
+    // serde's loop checks the capacity for each byte, so the compiler cannot make a copy of it.
+    let mut value = visitor.visit_seq(ByteSequence::new(&[], depth, memory))?;
+    let Ok(vector) = castaway::cast!(&mut value, &mut Vec<u8>) else {
+        return Err(DecodeError::custom("serde's visitor for a `Vec<u8>` has returned another type"));
+    };
+    *vector = bytes.into_owned();
+    Ok(value)
+}
+
+/// Returns whether `V` is serde's own visitor for a `Vec<u8>`. If serde renames it, it is only slower.
+#[inline(always)]
+fn collects_bytes<V>() -> bool {
+    let name = type_name::<V>();
+    name.starts_with("serde_core::de::impls::") && name.ends_with("::VecVisitor<u8>")
+}
+
 /// The remaining bytes of the sequence.
-pub(super) struct ByteSequence<'a> {
+struct ByteSequence<'a> {
     bytes: Iter<'a, u8>,
     /// The number of containers around the sequence.
     depth: u16,
@@ -22,7 +49,7 @@ pub(super) struct ByteSequence<'a> {
 }
 
 impl<'a> ByteSequence<'a> {
-    pub(super) fn new(bytes: &'a [u8], depth: u16, memory: &'a ValueMemory<'a>) -> Self {
+    fn new(bytes: &'a [u8], depth: u16, memory: &'a ValueMemory<'a>) -> Self {
         Self { bytes: bytes.iter(), depth, memory }
     }
 

@@ -1,5 +1,7 @@
 //! Encodes the items of an iterator: bytes as binary data, and all others as an array.
 
+use std::any::type_name;
+
 use serde::{Serialize, ser::SerializeSeq};
 
 use super::{
@@ -30,6 +32,11 @@ pub(super) fn write<T: Serialize>(
     let mut next = Some(first);
     if let Some(byte) = fixed.and_then(Fixed::byte) {
         write_bytes_header(encoder.out, length)?;
+        // Only the name identifies a type that is not `'static`. Another name is only slower.
+        if matches!(type_name::<T>(), "u8" | "&u8") {
+            let written = append_bytes(encoder.out, byte, length, items);
+            return if written == length { Ok(()) } else { binary_to_array(encoder, start, written, length)?.end() };
+        }
         let run = write_run(encoder.out, None, byte, length, &mut items, Fixed::byte);
         if run.written == length {
             return Ok(());
@@ -53,6 +60,22 @@ pub(super) fn write<T: Serialize>(
         array.serialize_element(&item)?;
     }
     array.end()
+}
+
+/// Appends `first` and the `rest` of `length` items that are all bytes, and returns their actual number. The loop has no
+/// other exit, so that it becomes a copy for a slice.
+#[inline]
+fn append_bytes<T: Serialize>(
+    out: &mut Vec<u8>,
+    first: [u8; 1],
+    length: usize,
+    rest: impl Iterator<Item = T>,
+) -> usize {
+    let start = out.len();
+    spare::reserve(out, length);
+    out.extend_from_slice(&first);
+    out.extend(rest.map(|item| Fixed::of(&item).and_then(Fixed::byte).map_or(0, |[byte]| byte)));
+    out.len() - start
 }
 
 /// The items of one type at the start of a sequence.

@@ -219,3 +219,11 @@ fn a_false_null_is_refused_in_each_kind_of_container() {
     check(None::<u8>, false);
     check(Some((None::<u8>, 1.5, u128::MAX, 'a', Bytes::from_static(b"null"))), false);
 }
+
+#[test]
+fn invalid_utf8_is_refused_with_its_position() {
+    let text = b"[\"a\", \"b\xff\"]";
+    let expected = serde_json::from_slice::<Vec<String>>(text).expect_err("not UTF-8").to_string();
+    let error = super::decode::<Vec<String>>(text, DEPTH_DEFAULT).expect_err("not UTF-8").to_string();
+    assert!(error.contains(&expected), "{error}");
+}

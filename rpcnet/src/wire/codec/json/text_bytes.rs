@@ -6,30 +6,60 @@
 use std::io;
 
 use serde::de::Error as _;
-use serde_json::{Error, Serializer, Value, ser::Formatter};
+use serde_json::{
+    Error, Serializer, Value,
+    ser::{CompactFormatter, Formatter},
+};
 
 /// Writes a decoded value again.
 pub(in crate::wire::codec) type Rewriter<'a> = Serializer<&'a mut Vec<u8>, Watching<'a>>;
 
 /// A formatter that notices binary data that may have been a string.
-pub(in crate::wire::codec) struct Watching<'a>(&'a mut bool);
+pub(in crate::wire::codec) struct Watching<'a> {
+    has_candidate: &'a mut bool,
+    /// Whether the text is needed. Otherwise, numbers and strings are left out.
+    is_complete: bool,
+}
+
+macro_rules! if_complete {
+    ($($method:ident($Type:ty))*) => {$(
+        #[inline]
+        fn $method<W: io::Write + ?Sized>(&mut self, writer: &mut W, value: $Type) -> io::Result<()> {
+            if self.is_complete { CompactFormatter.$method(writer, value) } else { Ok(()) }
+        }
+    )*};
+}
 
 impl Formatter for Watching<'_> {
+    if_complete! {
+        write_i8(i8) write_i16(i16) write_i32(i32) write_i64(i64) write_u8(u8) write_u16(u16) write_u32(u32)
+        write_u64(u64) write_f32(f32) write_f64(f64) write_string_fragment(&str)
+    }
+
     fn write_byte_array<W: io::Write + ?Sized>(&mut self, writer: &mut W, bytes: &[u8]) -> io::Result<()> {
         let Some(text) = str::from_utf8(bytes).ok().filter(|text| !text.is_empty()) else {
             return writer.write_all(b"null");
         };
-        *self.0 = true;
+        *self.has_candidate = true;
+        if !self.is_complete {
+            return Ok(());
+        }
         Ok(serde_json::to_writer(writer, &serde_json::json!({ BYTES: text }))?)
     }
 }
 
 /// Fails if the value that `write` serializes has bytes where `text` has a string with the same content.
 pub(super) fn check(text: &[u8], write: &dyn Fn(&mut Rewriter<'_>) -> Result<(), Error>) -> Result<(), Error> {
-    let (mut written, mut has_candidate) = (Vec::new(), false);
-    let result = write(&mut Serializer::with_formatter(&mut written, Watching(&mut has_candidate)));
-    if result.is_err() || !has_candidate {
-        return Ok(());
+    let mut written = Vec::new();
+    // Few values have a candidate, so the first pass only looks for one.
+    for is_complete in [false, true] {
+        written.clear();
+        let mut has_candidate = false;
+        let formatter = Watching { has_candidate: &mut has_candidate, is_complete };
+        let result = write(&mut Serializer::with_formatter(&mut written, formatter));
+        if result.is_err() || !has_candidate {
+            return Ok(());
+        }
     }
     let (Ok(sent), Ok(decoded)) = (serde_json::from_slice(text), serde_json::from_slice(&written)) else {
         return Ok(());

@@ -58,7 +58,7 @@ impl Converter<'_, '_> {
             Token::Map(length) => return self.map(whole, length, guide, enter_container(self.memory, depth)?),
             Token::Array(length) => return self.array(length, guide, enter_container(self.memory, depth)?),
             Token::Row(_) => return Err(DecodeError::Marker(ROW)),
-            Token::Text(text) => self.put(str::from_utf8(text).map_err(|_| DecodeError::NotUtf8)?)?,
+            Token::Text(text) => self.put(simdutf8::basic::from_utf8(text).map_err(|_| DecodeError::NotUtf8)?)?,
             Token::Binary(bytes) => match guide {
                 // The type has read a 128-bit integer or a text.
                 Some(guide @ [b'"' | b'-' | b'0'..=b'9', ..]) => self.out.extend_from_slice(guide),
