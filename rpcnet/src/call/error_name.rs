@@ -8,7 +8,7 @@ use serde::{
 };
 
 use super::{HandlerError, error_traits};
-use crate::wire::printable;
+use crate::wire::{printable, printable_start};
 
 /// Returns the text for logs that the error's type has chosen, or else the name of its type and variant. An error that
 /// is a `String` or a `HandlerError` has its own message.
@@ -17,8 +17,10 @@ pub(crate) fn describe<E: Serialize + 'static>(error: &E) -> String {
     if let Some(text) = any.downcast_ref::<String>() {
         return printable(text);
     }
-    let message = any.downcast_ref().map(HandlerError::to_string);
-    if let Some(text) = message.or_else(|| error_traits::log_text(error)) {
+    if let Some(error) = any.downcast_ref::<HandlerError>() {
+        return printable_start(error);
+    }
+    if let Some(text) = error_traits::log_text(error) {
         return printable(&text);
     }
     let Err(Name(name)) = error.serialize(Namer);

@@ -48,7 +48,7 @@ pub(crate) use codec::{from_json, has_other_keys, to_json};
 #[cfg(feature = "reflection")]
 pub(crate) use error::INCOMPATIBLE_VERSION;
 pub(crate) use error::executed_by;
-pub(crate) use peer_text::printable;
+pub(crate) use peer_text::{printable, printable_start};
 #[cfg(all(any(test, feature = "fuzzing"), not(browser)))]
 pub(crate) use proto::FRAME_BYTES_MAX;
 pub(crate) use proto::{
