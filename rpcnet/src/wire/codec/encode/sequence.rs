@@ -62,8 +62,8 @@ pub(super) fn write<T: Serialize>(
     array.end()
 }
 
-/// Appends `first` and the `rest` of `length` items that are all bytes, and returns their actual number. The loop has no
-/// other exit, so that it becomes a copy for a slice.
+/// Appends `first` and the `rest` of `length` items that are all bytes, and returns their actual number. The loop has
+/// no other exit, so that it becomes a copy for a slice.
 #[inline]
 fn append_bytes<T: Serialize>(
     out: &mut Vec<u8>,
