@@ -1,14 +1,14 @@
-"""Prints the echo calls per second of one Python client: `python calls.py rpcnet|grpc ADDRESS SECONDS`."""
+"""Prints the echo calls per second of one Python client: `rate.py rpcnet|grpc ADDRESS CA SECONDS`."""
 
 import asyncio
 import sys
 import time
 from collections.abc import Awaitable, Callable
 
-import echo_pb2
-import echo_pb2_grpc
+import extra_pb2
+import extra_pb2_grpc
 import grpc
-from echo import EchoClient
+from extra_api import ExtraClient
 
 import rpcnet
 
@@ -31,26 +31,27 @@ async def measure(echo: Callable[[], Awaitable[bytes]], seconds: float) -> float
     return sum(calls) / (time.monotonic() - start)
 
 
-async def with_rpcnet(address: str, seconds: float) -> float:
-    async with rpcnet.Client(f"tcp://{address}", rpcnet.Config(development=True)) as connection:
-        client = EchoClient(connection)
+async def with_rpcnet(address: str, ca: str, seconds: float) -> float:
+    async with rpcnet.Client(f"tcp://{address}", rpcnet.Config(ca_file=ca)) as connection:
+        client = ExtraClient(connection)
 
         async def echo() -> bytes:
-            return await client.echo(DATA)
+            return await client.blob(DATA)
 
         return await measure(echo, seconds)
 
 
 async def with_grpc(address: str, seconds: float) -> float:
     async with grpc.aio.insecure_channel(address, options=[("grpc.enable_http_proxy", 0)]) as channel:
-        stub = echo_pb2_grpc.EchoStub(channel)
+        stub = extra_pb2_grpc.ExtraStub(channel)
 
         async def echo() -> bytes:
-            return (await stub.Echo(echo_pb2.Message(data=DATA))).data
+            return (await stub.Blob(extra_pb2.BlobValue(value=DATA))).value
 
         return await measure(echo, seconds)
 
 
 if __name__ == "__main__":
-    system, address, seconds = sys.argv[1:]
-    print(asyncio.run({"rpcnet": with_rpcnet, "grpc": with_grpc}[system](address, float(seconds))))
+    system, address, ca, seconds = sys.argv[1:]
+    rate = with_rpcnet(address, ca, float(seconds)) if system == "rpcnet" else with_grpc(address, float(seconds))
+    print(asyncio.run(rate))
