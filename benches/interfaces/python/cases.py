@@ -1,7 +1,6 @@
 """The value and the conversions of each unary method, in Python."""
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -30,8 +29,7 @@ class Conversion(NamedTuple):
         return Conversion(lambda items: [build(item) for item in items], lambda items: [read(item) for item in items])
 
 
-@dataclass(frozen=True)
-class Case:
+class Case(NamedTuple):
     value: Any
     msgspec_type: Any  # `None` if msgspec cannot decode the value.
     ours: Conversion = Conversion()

@@ -1,5 +1,5 @@
 //! `interfaces CERTS` serves the services through every interface, prints the ports as JSON, and ends when its input is
-//! closed. `interfaces CERTS ROUNDS FILE...` instead times the paths of a call within Rust, with the inputs in the files.
+//! closed. `interfaces CERTS ROUNDS FILE...` instead times the paths of a call within Rust, with an input per file.
 
 mod paths;
 mod with_axum;
