@@ -5,10 +5,10 @@ import { readFileSync } from "node:fs";
 
 import { credentials } from "@grpc/grpc-js";
 import { pack, unpack } from "msgpackr";
-import { createClient } from "rpcnet";
+import { type Bytes, createClient } from "rpcnet";
 
 import * as convert from "./conversions.js";
-import { EchoClient, type Record as EchoRecord } from "./echo-api.js";
+import { EchoClient, type File as EchoFile, type Record as EchoRecord } from "./echo-api.js";
 import { type Action, ExtraClient } from "./extra-api.js";
 import { GrpcClient } from "./grpc.js";
 
@@ -83,7 +83,7 @@ const parse = {
     return { ...login, key: Uint8Array.from(login.key) };
   },
   counters: (text: string) => convert.counters.read(JSON.parse(text)),
-  digests: (text: string): Uint8Array<ArrayBuffer>[] => JSON.parse(text).map((it: number[]) => Uint8Array.from(it)),
+  digests: (text: string): Bytes[] => JSON.parse(text).map((it: number[]) => Uint8Array.from(it)),
 };
 
 /** Connects both systems, and returns the cases by the name of their input. */
@@ -99,7 +99,7 @@ export function connect(ourAddress: string, theirAddress: string, ca: string): R
     prices: withJson(unary((it) => echo.prices(it), grpcEcho.unary("Prices"), convert.prices, parse.prices)),
     document: withJson(unary((it) => echo.document(it), grpcEcho.unary("Document"), convert.document)),
     text: withJson(unary((it) => echo.text(it), grpcEcho.unary("Text"), same<string>())),
-    file: unary((it) => echo.file(it), grpcEcho.unary("File"), same(), parse.file),
+    file: unary((it) => echo.file(it), grpcEcho.unary("File"), same<EchoFile>(), parse.file),
     floats: withJson(unary((it) => echo.floats(it), grpcEcho.unary("Floats"), same<number[]>())),
     ticks: (count) => ({
       Node: () => totalPrice(echo.ticks({ value: Number(count) })),
@@ -113,7 +113,7 @@ export function connect(ourAddress: string, theirAddress: string, ca: string): R
     counters: withJson(
       unary((it) => extra.counters(it), grpcExtra.unary("Counters"), convert.counters, parse.counters),
     ),
-    digests: unary((it) => extra.digests(it), grpcExtra.unary("Digests"), same(), parse.digests),
+    digests: unary((it) => extra.digests(it), grpcExtra.unary("Digests"), same<Bytes[]>(), parse.digests),
     ids: unary((it) => extra.ids(it), grpcExtra.unary("Ids"), each(convert.id), parseLongs),
   };
 }
