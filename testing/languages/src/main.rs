@@ -3,7 +3,6 @@
 mod arrays;
 mod behaviour;
 mod gateway;
-mod items;
 mod libraries;
 mod login;
 mod patterns;
@@ -24,7 +23,6 @@ use rpcnet_cluster::{ClusterClient, DialInWorkers};
 use crate::{
     arrays::{ArraysServer, Echo},
     behaviour::{BehaviourServer, CallbackServer, Faults, Shouter},
-    items::ItemsServer,
     patterns::{Mirror, PatternsServer},
     plain::LampServer,
     relay::Relay,
@@ -62,9 +60,8 @@ async fn main() -> Outcome {
             .service(CallbackServer::new(Shouter)),
         Some("values") => server.service(ValuesServer::new(Random)),
         Some("arrays") => server.service(ArraysServer::new(Echo)),
-        Some("benchmark") => server.service(ArraysServer::new(Echo)).service(ItemsServer::new(())),
         Some("plain") => server.service(LampServer::new(())),
-        Some(_) => return Err("usage: languages [values | arrays | benchmark | plain | login]".into()),
+        Some(_) => return Err("usage: languages [values | arrays | plain | login]".into()),
     };
     let server = server.reflection().start().await?;
 
