@@ -8,7 +8,7 @@ from itertools import zip_longest
 from typing import Any
 
 from . import _forks
-from ._carriers import Socket, WebSocket
+from ._carriers import Socket
 from ._config import Config
 from ._connection import Connection
 from ._errors import ErrorKind, Executed, Rejection, RpcError, lost
@@ -157,6 +157,8 @@ class Dial:
     async def _carrier(self, mux: Mux) -> Socket:
         tls = await on_thread(lambda: Tls(self._target, self._config)) if self._target.has_tls else None
         if self._target.is_websocket:
+            from ._websocket import WebSocket
+
             return WebSocket(mux, tls, self._target, self._config)
         return Socket(mux, tls)
 

@@ -6,7 +6,6 @@ import logging
 import os
 import re
 import socket
-import urllib.request
 from dataclasses import dataclass, field
 from functools import cache
 from urllib.parse import unquote, urlsplit
@@ -108,6 +107,8 @@ def _variables(name: str) -> list[str]:
 
 def _proxy_of_system(scheme: str, target: Target) -> str | None:
     """Returns the proxy in the settings of macOS or Windows."""
+    import urllib.request  # It is slow to load, and only a WebSocket needs it.
+
     url = urllib.request.getproxies().get(scheme, "").strip()
     return url if url and not urllib.request.proxy_bypass(f"{target.host}:{target.port}") else None
 
