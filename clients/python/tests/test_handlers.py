@@ -248,7 +248,7 @@ async def test_no_cancel_handler_completes_and_passes_no_deadline_on():
 
     async def handler():
         await work.to_thread()
-        deadlines.append(Call(UNARY, [], Options(), 30).deadline)
+        deadlines.append(Call(UNARY, [], Options(), rpcnet.Config(timeout=30)).deadline)
 
     async with directors([(replace(UNARY, no_cancel=True), handler)], slots=1) as (director, _):
         director.call(0, time_left_ms=60_000)
@@ -379,4 +379,4 @@ async def test_response_that_is_too_large_is_logged(caplog):
     async with directors([(UNARY, lambda: bytes(2 << 20))], slots=1) as (director, _):
         director.call(0)
         assert await director.response() == (0, Status.RESPONSE_TOO_LARGE)
-    assert "response too large: Model.unary returned 2097157 bytes, the limit is 1048576" in caplog.text
+    assert "response too large: Model.unary returned at least 2097152 bytes, the limit is 1048576" in caplog.text

@@ -22,7 +22,7 @@ def forget_warnings() -> None:
 
 def sent_by_call(options: Options) -> tuple[Entries, Entries]:
     """Returns all entries of a new call, and the marked ones."""
-    return wire.read_metadata(wire.read_fields(Call(UNARY, (), options, 1).fields, 0)[0])
+    return wire.read_metadata(wire.read_fields(Call(UNARY, (), options, rpcnet.Config(timeout=1)).fields, 0)[0])
 
 
 async def passed_on(metadata: Entries, marked: Entries, /, *interceptors: Any, **options: Any) -> Entries:

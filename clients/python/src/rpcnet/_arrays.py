@@ -35,6 +35,15 @@ def to_scalar(value: Any) -> Any:
     return value.tolist() if _is_numpy(value) and value.ndim == 0 else value
 
 
+def item_count(value: Any) -> int:
+    """Returns the number of scalars that `to_list` would create."""
+    if isinstance(value, array.array):
+        return len(value)
+    if isinstance(value, memoryview):
+        return value.nbytes // value.itemsize
+    return int(value.size) if _is_numpy(value) else 0
+
+
 def to_list(value: Any) -> Any:
     """Returns the items or rows of an array as a list. Other values stay unchanged."""
     if _is_numpy(value) and value.ndim > 0:

@@ -88,7 +88,7 @@ def _waits_for_memory(connection: Connection, call: Call) -> bool:
 
 async def call_once(connection: Connection, method: Method[Any], arguments: object, options: Options) -> Any:
     """Makes a unary call that belongs to one connection, and returns its value."""
-    attempt = unary_attempt(connection, Call(method, arguments, options, connection.config.timeout))
+    attempt = unary_attempt(connection, Call(method, arguments, options, connection.config))
     try:
         await attempt.send()
         return method.decode(method.response, await attempt.response())
@@ -340,7 +340,7 @@ class StreamAttempt(Attempt):
             self._fail(error)
 
     def _encode_request(self, codec: Codec, request: object) -> Message:
-        message = self.call.method.encode(codec, request)
+        message = self.call.method.encode_within(codec, request, self.connection.request_bytes_max)
         self.connection.check_size(message)
         return message
 

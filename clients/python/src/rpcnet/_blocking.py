@@ -64,7 +64,7 @@ class BlockingClient:
             self._is_closed = True
 
     def _call(self, method: Method[T], arguments: object, options: Options, requests: Iterable[Any] = ()) -> T:
-        call = Call(method, arguments, options, self._client.config.timeout)
+        call = Call(method, arguments, options, self._client.config)
         value: T = method.decode(method.response, self._perform(call, requests))
         return value
 

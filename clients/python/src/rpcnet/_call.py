@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 import msgpack  # type: ignore[import-not-found, import-untyped, unused-ignore]
 
+from ._config import Config
 from ._errors import (
     REFUSED,
     ApplicationError,
@@ -42,11 +43,12 @@ from ._frames import (
     write_fields,
 )
 from ._messages import Refusal, pack
+from ._meter import METER, Exceeded, Meter
 from ._owner import Owner
 from ._propagation import PRIORITY_ENTRY, W3C_ENTRIES, warn_of_dropped, write_with_inherited
 from ._reading import decode
 from ._retry import Attempts
-from ._sharing import SHARED_BYTES_MIN, Message, share
+from ._sharing import SHARED_BYTES_MIN, Message, Oversized, share
 from .codec import Codec, Fields, Mismatch
 
 if TYPE_CHECKING:
@@ -107,6 +109,16 @@ class Method(Generic[T]):
             invalid = _invalid_argument(error) if codec in (self.arguments, self.requests) else None
             text = f"cannot encode for {self.name}: {_cause(error)}"
             raise RpcError(ErrorKind.SERIALIZATION, Executed.NO, text, invalid) from None
+
+    def encode_within(self, codec: Codec, value: object, bytes_max: int) -> bytes | Oversized:
+        """Stops encoding a value that is far above `bytes_max`. The caller must still check the result's length."""
+        token = METER.set(Meter(bytes_max))
+        try:
+            return self.encode(codec, value)
+        except Exceeded as exceeded:
+            return Oversized(exceeded.size)
+        finally:
+            METER.reset(token)
 
     def decode(self, codec: Codec, message: bytes) -> Any:
         try:
@@ -284,11 +296,13 @@ class Call:
 
     owner: Owner  # A client sets it when the call starts. A call that is bound to one connection needs none.
 
-    def __init__(self, method: Method[Any], arguments: object, options: Options, default_timeout: float) -> None:
+    def __init__(self, method: Method[Any], arguments: object, options: Options, config: Config) -> None:
         self.method = method
         self.options = options
-        message = method.encode(method.arguments, arguments)
-        self.message: Message = message if len(message) < SHARED_BYTES_MIN else share(message, arguments)
+        # The connection refuses an oversized message, so that interceptors see the failure.
+        self.message: Message = method.encode_within(method.arguments, arguments, config.max_message_size)
+        if len(self.message) >= SHARED_BYTES_MIN and isinstance(self.message, bytes):
+            self.message = share(self.message, arguments)
         timeout = method.timeout if options.timeout is None else options.timeout
         # The default timeout does not limit a whole stream, so it is no part of `deadline`.
         self.deadline = inf if timeout is None else monotonic() + timeout
@@ -308,7 +322,7 @@ class Call:
             self._dropped = context._unlisted
             if PRIORITY_ENTRY in context.metadata:
                 self._inherited = {PRIORITY_ENTRY: context.metadata[PRIORITY_ENTRY], **self._inherited}
-        self.begin(default_timeout if timeout is None else inf)
+        self.begin(config.timeout if timeout is None else inf)
 
     def begin(self, start_timeout: float) -> None:
         """Makes this a new call with the current metadata. A resumable stream does so for each resumption."""

@@ -45,7 +45,7 @@ class Channel(ABC):
 
     async def _call(self, method: Method[T], arguments: object, options: Options, requests: Requests = ()) -> T:
         try:
-            call = Call(method, arguments, options, self.config.timeout)
+            call = Call(method, arguments, options, self.config)
             message = await self._perform(call, requests)
         except Exception as error:
             await yield_if_unsent(error)
@@ -71,7 +71,7 @@ class Channel(ABC):
     def _stream(
         self, method: Method[T], values: object, options: Options, requests: Requests = ()
     ) -> ResponseStream[T]:
-        call = Call(method, values, options, self.config.timeout)
+        call = Call(method, values, options, self.config)
         return ResponseStream(self._current_reconnector, call, requests, self._interceptors)
 
 

@@ -19,7 +19,7 @@ from ._mux import Mux, Stream
 from ._permits import Permits
 from ._qmux import UNIDIRECTIONAL
 from ._serving import Session
-from ._sharing import Message
+from ._sharing import Message, describe_size
 from ._signal import Signal, wait
 from ._watch import Watch
 
@@ -94,7 +94,7 @@ class Connection:
         self._on_change = on_change
         self._changed = Signal()
         self._tasks: set[asyncio.Task[None]] = set()
-        self._request_bytes_max = 0
+        self.request_bytes_max = 0
         self._is_duplex = False
         self._has_go_away = False
         self.mux.on_close.append(self.retire)
@@ -120,7 +120,7 @@ class Connection:
             self.login = wire.read_login(login)
         is_duplex = bool(features & wire.DUPLEX)
         self.fingerprints = wire.read_fingerprints(hello)
-        self._request_bytes_max = min(peer_bytes_max, bytes_max)
+        self.request_bytes_max = min(peer_bytes_max, bytes_max)
         self.credits = Credits(self._control)
         self.limits_requests = bool(features & wire.LIMITS_REQUESTS)
 
@@ -138,8 +138,8 @@ class Connection:
         self.watch.start()
 
     def check_size(self, message: Message) -> None:
-        if len(message) > self._request_bytes_max:
-            text = f"the request has {len(message)} bytes, but the limit is {self._request_bytes_max}"
+        if len(message) > self.request_bytes_max:
+            text = f"the request has {describe_size(message)}, but the limit is {self.request_bytes_max}"
             raise RpcError(ErrorKind.MESSAGE_TOO_LARGE, Executed.NO, f"{text}: raise it on both sides, or use a stream")
 
     async def acquire(self, permits: Permits, call: Call) -> None:
@@ -155,7 +155,7 @@ class Connection:
         """Acquires the permit for a unary call, if it is the only call and nothing delays or refuses it."""
         if self.attempts or self.refusal or self.differing_schema(call) or not self.mux.can_flush_now():
             return False
-        is_valid = len(call.message) <= self._request_bytes_max and monotonic() < call.start_deadline
+        is_valid = len(call.message) <= self.request_bytes_max and monotonic() < call.start_deadline
         return is_valid and call.owner.admit(self.login) and self.unary_permits.try_acquire()
 
     def lets_wait_for_memory(self, call: Call) -> bool:

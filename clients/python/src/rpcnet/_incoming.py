@@ -26,6 +26,7 @@ from ._mux import QUEUED_BYTES, Stream
 from ._places import Place
 from ._progress import Progress
 from ._requests import RequestStream
+from ._sharing import describe_size
 from ._slots import Pool, Slot
 from ._stacks import stack_of_call
 from ._stuck import Work
@@ -477,11 +478,11 @@ class Incoming:
             self._reader.stream.write(frame(wire.STARTED, fields))
 
     def _encode(self, method: Method[Any], codec: Codec, value: object) -> bytes:
-        message = method.encode(codec, value)
         limit = self._session.response_bytes_max
-        if len(message) > limit:
-            text = "response too large: %s returned %d bytes, the limit is %d: raise `max_message_size` on both sides"
-            log.warning(text, method.name, len(message), limit)
+        message = method.encode_within(codec, value, limit)
+        if not isinstance(message, bytes) or len(message) > limit:
+            text = "response too large: %s returned %s, the limit is %d: raise `max_message_size` on both sides"
+            log.warning(text, method.name, describe_size(message), limit)
             raise Failed(Status.RESPONSE_TOO_LARGE)
         return message
 

@@ -32,19 +32,20 @@ def with_reader(codec: C, create: Callable[[], Read | None]) -> C:
     return codec
 
 
-def _own_reader(owner: object) -> Read | None:
+def own_reader(owner: object) -> Read | None:
+    """Returns the reader of a codec, if it has one."""
     create = getattr(resolve(owner), "reader", None)
     return create() if create else None
 
 
 def reader_of(codec: Codec) -> Read:
     """Returns the reader of a codec, or one that unpacks the value for it."""
-    return _own_reader(codec) or (lambda unpacker: codec(unpacker.unpack(), False))
+    return own_reader(codec) or (lambda unpacker: codec(unpacker.unpack(), False))
 
 
 def decode(codec: Codec, message: bytes, reader_owner: object) -> Any:
     """Returns the value of a message. All errors come from the codec."""
-    if len(message) >= _MESSAGE_BYTES_MIN and (read := _own_reader(reader_owner)):
+    if len(message) >= _MESSAGE_BYTES_MIN and (read := own_reader(reader_owner)):
         unpacker = Unpacker(message)
         try:
             value = read(unpacker)
@@ -91,7 +92,7 @@ def f32_list_reader(length: int | None) -> Read:
 
 def arguments_reader(arguments: list[tuple[str, Codec]]) -> Read | None:
     """Returns a reader for the list of a call's arguments, if one of them has a reader."""
-    if not any(_own_reader(codec) for _, codec in arguments):
+    if not any(own_reader(codec) for _, codec in arguments):
         return None
     readers = [(name, reader_of(codec)) for name, codec in arguments]
 

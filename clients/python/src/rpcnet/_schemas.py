@@ -41,7 +41,7 @@ async def check(connection: Connection, call: Call, schema: Schema) -> None:
 async def _compare(connection: Connection, schema: Schema, comparison: Comparison) -> None:
     description = json.loads(schema.description)
     service = description["name"]
-    call = Call(_COMPARE, (), Options(), _TIMEOUT)
+    call = Call(_COMPARE, (), Options(), connection.config)
     call.message = pack(description)
     attempt = unary_attempt(connection, call)
     try:

@@ -31,7 +31,22 @@ class SharedMessage:
         return b"".join(self.parts)
 
 
+class Oversized(SharedMessage):
+    """Stands for a message whose encoding has stopped at the size limit. Its length is a lower bound."""
+
+    __slots__ = ()
+
+    def __init__(self, size: int) -> None:
+        self.parts = []
+        self._size = size
+
+
 Message = bytes | SharedMessage
+
+
+def describe_size(message: Message) -> str:
+    """Returns the size of a message for an error's text."""
+    return f"{'at least ' if isinstance(message, Oversized) else ''}{len(message)} bytes"
 
 
 def share(message: bytes, arguments: object) -> Message:

@@ -12,12 +12,14 @@ from typing import Any, TypeVar
 import msgpack  # type: ignore[import-not-found, import-untyped, unused-ignore]
 
 from ._messages import HEADER_BYTES_MAX, Packed, header_packer
+from ._meter import total_length
 
 C = TypeVar("C")
 
 F32_MARKER = b"\xca"
 PACKED_F32_BYTES = 5
 SINGLE = struct.Struct(">f")
+DOUBLE = struct.Struct(">d")
 # Infinity starts with one of these bytes, as do NaN and the largest finite numbers.
 _HUGE_POSITIVE = 0x7F
 _HUGE_NEGATIVE = 0xFF
@@ -46,11 +48,30 @@ class Unchanged:
         """Returns the promise of a codec, if it has one."""
         return getattr(codec, "unchanged", None)
 
+    @property
+    def has_length(self) -> bool:
+        """Whether the size of a value is its length."""
+        return self.cls in (str, bytes)
+
+    def size_of(self, items: Collection[Any]) -> int:
+        """Returns the bytes to charge if the promise covers the items. It can refuse them sooner than `covers` ends."""
+        if self.cls is float:
+            return DOUBLE.size * len(items)
+        try:
+            return total_length(items) if self.has_length else 0
+        except (TypeError, RuntimeError):  # Another thread may have changed a map.
+            return 0
+
     def covers(self, items: Collection[Any]) -> bool:
         """Returns whether all items have exactly the class, and are within the limits."""
         if not _all_are(self.cls, items):
             return False
         return not (self.limits and items) or (self.limits[0] <= min(items) and max(items) <= self.limits[1])
+
+    def size_source(self, variable: str) -> str:
+        """Returns the source of the bytes to charge for a value that passes `condition`."""
+        size = f"len({variable})" if self.has_length else str(DOUBLE.size if self.cls is float else 0)
+        return f"(0 if {variable} is None else {size})" if self.includes_none else size
 
     def condition(self, variable: str) -> str:
         """Returns the source of the test for one value."""

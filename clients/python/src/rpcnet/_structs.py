@@ -10,8 +10,9 @@ from functools import cached_property
 from typing import Any
 
 from ._messages import Codec, header_packer, locate, pack, step_to, to_map
-from ._reading import Read, Unusual, reader_of
-from ._shortcuts import Unchanged
+from ._meter import charge
+from ._reading import Read, Unusual, own_reader
+from ._shortcuts import Unchanged, resolve
 
 
 @dataclass(frozen=True)
@@ -24,6 +25,11 @@ class Entry:
     codec: Codec
     is_f32: bool
     omits_none: bool
+
+
+def entry_bytes(key: str) -> int:
+    """Returns the bytes to charge for a key, and for the first byte of its value."""
+    return len(key) + 2
 
 
 def can_compile(attribute: str) -> bool:
@@ -39,13 +45,14 @@ class Compiled:
         self.entries = list(enumerate(entries))
         self._general = general
         self.header: bytes = header_packer().pack_map_header(len(entries))
+        self.outline_bytes = sum(entry_bytes(entry.sent_key) for entry in entries)
 
     @cached_property
     def encode(self) -> Callable[[Any], Any]:
         """Converts an instance to a `dict`, or returns `None` if it is unusual."""
-        lines = self.take_attributes() + self._convert_fields(encodes=True)
+        lines = [*self.take_attributes(), f"size = {self.outline_bytes}", *self._convert_fields(encodes=True)]
         pairs = ", ".join(f"{entry.sent_key!r}: field{index}" for index, entry in self.entries)
-        return self.compile("value", [*lines, f"return {{{pairs}}}"])
+        return self.compile("value", [*lines, "charge(size)", f"return {{{pairs}}}"])
 
     @cached_property
     def decode(self) -> Callable[[Any], Any]:
@@ -66,12 +73,12 @@ class Compiled:
         for index, entry in self.entries:
             key = pack(entry.received_key)
             lines.append(f"if unpacker.read_bytes({len(key)}) != {key!r}: raise Unusual")
-            if entry.is_f32 or Unchanged.of(entry.codec):
-                lines.append(f"field{index} = unpacker.unpack()")
-                lines.append(_conversion(index, entry, encodes=False))
-            else:
-                readers[f"read{index}"] = reader_of(entry.codec)
+            if read := own_reader(entry.codec):
+                readers[f"read{index}"] = read
                 lines.append(f"field{index} = read{index}(unpacker)")
+            else:
+                lines.append(f"field{index} = unpacker.unpack()")
+                lines += _conversion(index, entry, encodes=False)
         return self.compile("unpacker", [*lines, f"return {self.instance()}"], read_map=_read_map, **readers)
 
     def take_attributes(self) -> list[str]:
@@ -100,27 +107,29 @@ class Compiled:
 
     def compile(self, parameters: str, lines: list[str], **names: Any) -> Callable[..., Any]:
         """Returns a function with these lines, which can also use `names`."""
-        names |= {"locate": locate, "Unusual": Unusual, "cls": self._cls, "general": self._general}
-        names |= {f"codec{index}": entry.codec for index, entry in self.entries}
+        names |= {"locate": locate, "Unusual": Unusual, "cls": self._cls, "general": self._general, "charge": charge}
+        names |= {f"codec{index}": resolve(entry.codec) for index, entry in self.entries}
         source = "\n    ".join([f"def convert({parameters}):", *lines])
         exec(compile(source, f"<rpcnet codec of {self._cls.__name__}>", "exec"), names)  # noqa: S102
         function: Callable[..., Any] = names["convert"]
         return function
 
 
-def _conversion(index: int, entry: Entry, encodes: bool) -> str:
-    """Returns a statement that calls the codec of a field, unless it would leave the value unchanged."""
+def _conversion(index: int, entry: Entry, encodes: bool) -> list[str]:
+    """Returns the lines that call the codec of a field, unless it would leave the value unchanged."""
     field = f"field{index}"
     statement = f"{field} = codec{index}({field}, {encodes})"
-    unchanged = Unchanged.of(entry.codec)
-    return f"if not ({unchanged.condition(field)}): {statement}" if unchanged else statement
+    if not (unchanged := Unchanged.of(entry.codec)):
+        return [statement]
+    lines = [f"if not ({unchanged.condition(field)}): {statement}"]
+    return [*lines, f"else: size += {unchanged.size_source(field)}"] if encodes else lines
 
 
-def _with_path(entry: Entry, statement: str) -> list[str]:
-    """Makes the errors of a statement name the field."""
+def _with_path(entry: Entry, lines: list[str]) -> list[str]:
+    """Makes the errors of some lines name the field."""
     return [
         "try:",
-        f"    {statement}",
+        *(f"    {line}" for line in lines),
         "except ValueError as error:",
         f"    raise locate(error, {step_to(entry.sent_key)!r}, '{entry.attribute}: ') from None",
     ]

@@ -9,6 +9,7 @@ from typing import Annotated, Any
 import msgspec
 
 from ._messages import Unpacker
+from ._meter import charge, require, room
 from ._reading import Read
 from ._shortcuts import F32_MARKER, SINGLE, Unchanged
 from ._structs import Compiled, Entry
@@ -28,17 +29,24 @@ class Table:
         sent = msgspec.defstruct("Sent", columns, rename=sent_keys, gc=False)
         received: Any = msgspec.defstruct("Received", columns, rename=received_keys, forbid_unknown_fields=True, gc=False)
         self._header = struct.header
+        self._outline_bytes = struct.outline_bytes
         self._decode = msgspec.msgpack.Decoder(list[received]).decode
-        self._to_rows = struct.compile("values", _to_rows(struct), Row=sent, Raw=msgspec.Raw, single=SINGLE)
+        self._to_rows = struct.compile("values, room", _to_rows(struct), Row=sent, Raw=msgspec.Raw, single=SINGLE)
         self._from_rows = struct.compile("rows", _from_rows(struct), single=SINGLE)
 
     def pack(self, values: Sequence[Any]) -> bytes | None:
         """Returns the MessagePack of a list, or `None` if a value needs a conversion or does not fit."""
+        require(self._outline_bytes * len(values))
         try:
-            rows = self._to_rows(values)
+            rows = self._to_rows(values, room())
         except OverflowError:
             return None
-        return None if rows is None else msgspec.msgpack.encode(rows)
+        if rows is None:
+            return None
+        data = msgspec.msgpack.encode(rows)
+        # The list has charged the first bytes of itself and of its items.
+        charge(len(data) - len(values) - 1)
+        return data
 
     def unpack(self, data: bytes) -> Any:
         """Returns the instances, or `None` unless each map has exactly the expected keys, with values that fit."""
@@ -83,14 +91,19 @@ def _column_type(entry: Entry) -> Any:
 
 def _to_rows(struct: Compiled) -> list[str]:
     body = struct.take_attributes()
+    sizes = [str(struct.outline_bytes)]
     for index, entry in struct.entries:
         field = f"field{index}"
         usual = Unchanged.of(entry.codec) or Unchanged(float)
         body.append(f"if not ({usual.condition(field)}): return None")
+        if usual.has_length:
+            sizes.append(usual.size_source(field))
         if entry.is_f32:
             body.append(f"{field} = Raw({F32_MARKER!r} + single.pack({field}))")
     fields = ", ".join(f"field{index}" for index, _ in struct.entries)
-    return _collect("value in values", body, f"Row({fields})")
+    if len(sizes) > 1:
+        body += [f"size += {' + '.join(sizes)}", "if size > room: charge(size)"]
+    return ["size = 0", *_collect("value in values", body, f"Row({fields})")]
 
 
 def _from_rows(struct: Compiled) -> list[str]:

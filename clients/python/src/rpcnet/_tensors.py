@@ -8,6 +8,7 @@ from typing import Any
 import numpy
 
 from ._messages import Invalid, Mismatch
+from ._meter import charge
 
 _RANK_MAX = 32
 _ELEMENTS = {
@@ -42,6 +43,7 @@ class Layout:
             raise Mismatch("the array has masked elements: replace them with `filled`")
         array = numpy.asarray(value)
         _check_rank(array.ndim)
+        charge(array.size * self._wire.itemsize)
         if array.dtype != self._wire:
             array = self._cast(array)
         return array.shape, array.ravel().view(numpy.uint8).data

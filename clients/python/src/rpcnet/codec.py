@@ -12,8 +12,9 @@ from typing import TYPE_CHECKING, Any
 
 from . import _arrays, _classes, _json_text, _messages, _native, _numbers, _reading, _shortcuts
 from ._messages import Invalid, Packed, Pairs, Some, UnknownVariant, locate, pack, step_to, to_map, unpack
-from ._shortcuts import F32_MARKER, SINGLE, Unchanged
-from ._structs import Compiled, Entry, can_compile
+from ._meter import charge, charge_opaque, require
+from ._shortcuts import DOUBLE, F32_MARKER, PACKED_F32_BYTES, SINGLE, Unchanged
+from ._structs import Compiled, Entry, can_compile, entry_bytes
 
 if TYPE_CHECKING:
     from ._tables import Table
@@ -26,7 +27,6 @@ tracks_unset = _classes.tracks_unset
 # How data is read. `_STRICT` requires the fields that Rust requires. `_RUST` also makes Rust's conversions.
 _LENIENT, _STRICT, _RUST = range(3)
 _READING = ContextVar("rpcnet.reading", default=_LENIENT)
-_DOUBLE = struct.Struct(">d")
 
 
 def _check(value: Any, cls: Any, what: str, length: int | None = None) -> Any:
@@ -85,32 +85,38 @@ def _f32(value: Any, encodes: bool) -> Any:
         if _READING.get() == _RUST:
             return value
         raise _too_large(SINGLE) from None
-    return Packed(F32_MARKER + data) if encodes else SINGLE.unpack(data)[0]
+    if not encodes:
+        return SINGLE.unpack(data)[0]
+    charge(SINGLE.size)
+    return Packed(F32_MARKER + data)
 
 
 def _f64(value: Any, encodes: bool) -> Any:
-    return value if type(value) is float else _to_float(value, _DOUBLE, encodes)
+    if encodes:
+        charge(DOUBLE.size)
+    return value if type(value) is float else _to_float(value, DOUBLE, encodes)
 
 
 def _string(value: Any, encodes: bool) -> Any:
-    if type(value) is str:
-        return value
-    if not encodes and isinstance(value, bytes) and _READING.get() == _RUST:
-        with suppress(UnicodeDecodeError):
-            return str(value, "utf-8")
-    return _check(value, str, "str")
+    if type(value) is not str:
+        if not encodes and isinstance(value, bytes) and _READING.get() == _RUST:
+            with suppress(UnicodeDecodeError):
+                return str(value, "utf-8")
+        _check(value, str, "str")
+    if encodes:
+        charge(len(value))
+    return value
 
 
 def _binary(value: Any, encodes: bool) -> Any:
-    if type(value) is bytes:
-        return value
     if isinstance(value, list) and not encodes:
-        return bytes(U8(item, encodes) for item in value)
-    if _arrays.is_vector(value, "uint8"):
-        return value.tobytes()
-    if isinstance(value, memoryview) and not value.c_contiguous:
-        return value.tobytes()
-    return _check(value, (bytes, bytearray, memoryview), "bytes")
+        return bytes(value if _BYTES.covers(value) else (U8(item, encodes) for item in value))
+    is_vector = type(value) is not bytes and _arrays.is_vector(value, "uint8")
+    if type(value) is not bytes and not is_vector:
+        _check(value, (bytes, bytearray, memoryview), "bytes")
+    if encodes:
+        charge(value.nbytes if isinstance(value, memoryview) else len(value))
+    return value.tobytes() if is_vector or (isinstance(value, memoryview) and not value.c_contiguous) else value
 
 
 def _buffer(value: Any, encodes: bool) -> Any:
@@ -118,7 +124,13 @@ def _buffer(value: Any, encodes: bool) -> Any:
     return value.encode() if isinstance(value, str) and _READING.get() == _RUST else _binary(value, encodes)
 
 
-OPAQUE: Codec = lambda value, _: value
+def _opaque(value: Any, encodes: bool) -> Any:
+    if encodes:
+        charge_opaque(value)
+    return value
+
+
+OPAQUE: Codec = _opaque
 UNIT: Codec = _unit
 CHAR: Codec = _char
 BOOL: Codec = Unchanged(bool).mark(_bool)
@@ -131,6 +143,7 @@ F32: Codec = _f32
 F64: Codec = Unchanged(float).mark(_f64)
 _SEQUENCES = (list, tuple, bytes)
 _BYTE_MAX = 255
+_BYTES = Unchanged(int, (0, _BYTE_MAX))
 
 # The first arguments of `native`.
 UUID = _native.UUID
@@ -156,11 +169,15 @@ STR_OR_NUMBER: Codec = _string_or_number
 
 def native(conversion: _native.Conversion, plain: Codec, is_received: bool = False) -> Codec:
     """A value of the standard library, or one of `plain`. With `is_received`, received values are converted."""
+    is_text = plain in (STR, STR_OR_NUMBER)
 
     def convert(value: Any, encodes: bool) -> Any:
         if encodes and isinstance(value, conversion.classes):
-            return conversion.to_wire(value)
-        value = plain(value, encodes)
+            data = conversion.to_wire(value)
+            charge(len(data))
+            return data
+        if encodes or not (is_text and type(value) is str):
+            value = plain(value, encodes)
         # Rust accepts each value of a struct such as `Duration`, also one that is too large for Python.
         if encodes or not is_received or (not isinstance(value, str) and _READING.get() == _RUST):
             return value
@@ -246,6 +263,7 @@ def _check_sequence(value: Any, what: str, length: int | None, codecs: Iterable[
     if encodes and isinstance(value, bytes) and not all(map(_is_byte, codecs)):
         raise Mismatch(f"expected {what}, got bytes")
     if not isinstance(value, _SEQUENCES):
+        require(_arrays.item_count(value))
         value = _arrays.to_list(value)
     return _check(value, _SEQUENCES, what, length)
 
@@ -258,10 +276,19 @@ def list_of(inner: Codec, length: int | None = None) -> Codec:
     find_table = cache(lambda: _table_of(inner))
 
     def convert(value: Any, encodes: bool) -> Any:
-        items = _check_sequence(value, "list", length, (inner,), encodes)
-        if unchanged and unchanged.covers(items):
-            return list(items)
-        table = find_table() if encodes else None
+        is_usual = type(value) is list and length is None
+        items = value if is_usual else _check_sequence(value, "list", length, (inner,), encodes)
+        if not items:
+            return []
+        if encodes:
+            charge(len(items))
+        if unchanged:
+            size = unchanged.size_of(items) if encodes else 0
+            if unchanged.covers(items):
+                if size:
+                    charge(size)
+                return items if type(items) is list else list(items)
+        table = find_table() if encodes and not _json_text.IS_JSON.get() else None
         if table and (data := table.pack(items)):
             return Packed(data)
         return _items(repeat(inner), items, encodes)
@@ -287,10 +314,16 @@ def _table_of(item: Codec) -> "Table | None":
 def _f32_list(length: int | None) -> Codec:
     def convert(value: Any, encodes: bool) -> Any:
         if encodes and _arrays.is_vector(value, "float32") and length in (None, len(value)):
+            charge(PACKED_F32_BYTES * len(value))
             return _shortcuts.pack_f32_vector(value)
         items = _check_sequence(value, "list", length, (F32,), encodes)
-        converted = _shortcuts.pack_f32_list(items) if encodes else _shortcuts.round_f32_list(items)
-        return _items(repeat(F32), items, encodes) if converted is None else converted
+        if not encodes:
+            rounded = _shortcuts.round_f32_list(items)
+            return _items(repeat(F32), items, encodes) if rounded is None else rounded
+        require(PACKED_F32_BYTES * len(items))
+        packed = _shortcuts.pack_f32_list(items)
+        charge(PACKED_F32_BYTES * len(items) if packed else len(items))
+        return packed or _items(repeat(F32), items, encodes)
 
     return _reading.with_reader(convert, lambda: _reading.f32_list_reader(length))
 
@@ -301,6 +334,7 @@ def set_of(inner: Codec, plain: Codec, is_received: bool = False) -> Codec:
 
     def convert(value: Any, encodes: bool) -> Any:
         if encodes and isinstance(value, set | frozenset):
+            require(len(value))
             return sequence(list(value), encodes)
         if encodes or not is_received:
             return plain(value, encodes)
@@ -317,6 +351,8 @@ def tuple_of(*parts: Codec) -> Codec:
     """A `tuple` with one item for each part."""
 
     def convert(value: Any, encodes: bool) -> Any:
+        if encodes:
+            charge(len(parts))
         return tuple(_items(parts, _check_sequence(value, "tuple", len(parts), parts, encodes), encodes))
 
     return convert
@@ -331,11 +367,16 @@ def _decode_key(keys: Codec, key: Any) -> Any:
         return keys(_json_text.parse(key), False)
 
 
-def _pairs(keys: Codec, values: Codec, pairs: Any, encodes: bool) -> list[tuple[Any, Any]]:
+def _check_pairs(keys: Codec, values: Codec, pairs: Any, encodes: bool) -> Iterable[Any]:
+    """Checks the list of a map's entries, and each entry as it is taken."""
+    items = _check_sequence(pairs, "list", None, (), encodes)
+    return (_check_sequence(pair, "tuple", 2, (keys, values), encodes) for pair in items)
+
+
+def _pairs(keys: Codec, values: Codec, pairs: Iterable[Any], encodes: bool) -> list[tuple[Any, Any]]:
     """Converts the entries of a map. A key stays out of an error's text, because it may be secret."""
     converted = []
-    for index, pair in enumerate(_check_sequence(pairs, "list", None, (), encodes)):
-        key, value = _check_sequence(pair, "tuple", 2, (keys, values), encodes)
+    for index, (key, value) in enumerate(pairs):
         try:
             new_key = keys(key, encodes) if encodes else _decode_key(keys, key)
         except ValueError as error:
@@ -352,17 +393,33 @@ def map_of(keys: Codec, values: Codec, as_pairs: bool = False) -> Codec:
     unchanged_keys = None if as_pairs else Unchanged.of(keys)
     unchanged_values = Unchanged.of(values)
 
-    def is_unchanged(value: Any) -> bool:
-        if not (unchanged_keys and unchanged_values and type(value) is dict):
+    def size_of(entries: dict[Any, Any]) -> int:
+        size = unchanged_keys.size_of(entries) if unchanged_keys else 0
+        return size + (unchanged_values.size_of(entries.values()) if unchanged_values else 0)
+
+    def is_unchanged(entries: dict[Any, Any]) -> bool:
+        if not (unchanged_keys and unchanged_values):
             return False
-        return unchanged_keys.covers(value) and unchanged_values.covers(value.values())
+        return unchanged_keys.covers(entries) and unchanged_values.covers(entries.values())
 
     def convert(value: Any, encodes: bool) -> Any:
-        if is_unchanged(value):
-            return dict(value)
-        if not (encodes and as_pairs):
-            value = value.pairs if isinstance(value, Pairs) else list(_check(value, Mapping, "dict").items())
-        pairs = _pairs(keys, values, value, encodes)
+        size = 0
+        if encodes and isinstance(value, dict | list):
+            charge(2 * len(value))
+        if encodes and type(value) is dict:
+            size = size_of(value)
+            # Another thread may change the map during the conversion.
+            value = value.copy()
+        if type(value) is dict and is_unchanged(value):
+            charge(size)
+            return value
+        if encodes and as_pairs:
+            given = _check_pairs(keys, values, value, encodes)
+        elif isinstance(value, Pairs):
+            given = _check_pairs(keys, values, value.pairs, encodes)
+        else:
+            given = value.items() if type(value) is dict else list(_check(value, Mapping, "dict").items())
+        pairs = _pairs(keys, values, given, encodes)
         if encodes or as_pairs:
             return to_map(pairs) if encodes else pairs
         if isinstance(entries := to_map(pairs), Pairs):
@@ -416,6 +473,7 @@ class Fields:
     def encode(self, values: Sequence[Any], absent: Container[str] = ()) -> dict[Any, Any]:
         """Also leaves out the attributes in `absent` if they are `None`."""
         data: dict[Any, Any] = {}
+        size = 0
         for field, value in zip(self.fields, values):
             try:
                 if value is None and (field.absent_as_none or field.attribute in absent):
@@ -428,8 +486,10 @@ class Fields:
                     data |= entries
                 else:
                     data[field.name] = field.codec(value, True)
+                    size += entry_bytes(field.name)
             except ValueError as error:
                 raise field.locate(error) from None
+        charge(size)
         return data
 
     def decode(self, data: Any) -> dict[str, Any]:
@@ -574,10 +634,18 @@ class Tagged:
         self._by_python = {variant.python: variant for variant in variants}
         self.classes = {type(python) if isinstance(python, Enum) else python for python in self._by_python}
         self._by_name = {v.name: v for v in variants} | {v.written_as or v.name: v for v in variants}
+        # The members of an `Enum` that are just their names on the wire. Hashing a member would cost a Python call.
+        is_named = tag is None and not isinstance(self, Untagged)
+        members = {id(v): v for v in variants if is_named and isinstance(v.python, Enum) and not v.codec}
+        self._names = {id(v.python): v.name for v in members.values()}
+        self._members = {name: v.python for name, v in self._by_name.items() if id(v) in members}
 
     def __call__(self, value: Any, encodes: bool) -> Any:
         if not encodes:
-            return self._decode(value)
+            member = self._members.get(value) if type(value) is str else None
+            return self._decode(value) if member is None else member
+        if name := self._names.get(id(value)):
+            return name
         if self._is_open and isinstance(value, UnknownVariant) and value.name not in self._by_name:
             return self._encode(Variant(value.name, None), None)
         if not (variant := self._by_python.get(value if isinstance(value, Enum) else type(value))):
