@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from typing import Any, TypeVar, overload
 
 from ._blocking import BlockingStream
-from ._json_text import IS_JSON, Writer, parse
+from ._json_text import IS_JSON, Writer, parse, write_usual
 from ._lookup import annotation_of, check_variant, codec_of, method_of
 from ._messages import Codec, Invalid, Refusal, pack
 
@@ -66,7 +66,11 @@ def arguments_from_json(text: str | bytes, method: Callable[..., object]) -> dic
 
 def _write(codec: Codec, value: object) -> str:
     with _converting("write JSON"):
-        written = Writer(pack(codec(value, True)))
+        data = codec(value, True)
+        message = pack(data)
+        if text := write_usual(data, message):
+            return text
+        written = Writer(message)
         if written.has_ambiguous_key:
             read_back = Writer(pack(codec(codec(parse(written.text), False), True)))
             if read_back.converted_keys != written.converted_keys:

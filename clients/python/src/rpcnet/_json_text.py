@@ -3,12 +3,17 @@
 import json
 import math
 import re
-from contextlib import suppress
+from array import array
+from collections.abc import Callable, Sequence
 from contextvars import ContextVar
+from itertools import compress
+from operator import ne
 from typing import Any
 
-from ._messages import Invalid, Mismatch, Some, Unpacker, locate, step_to, to_map
-from ._shortcuts import F32_MARKER, SINGLE
+import msgpack  # type: ignore[import-not-found, import-untyped, unused-ignore]
+
+from ._messages import Invalid, Mismatch, Packed, Some, Unpacker, locate, step_to, to_map, unpack
+from ._shortcuts import F32_MARKER, PACKED_F32_BYTES, SINGLE
 
 # Whether codecs convert JSON, whose keys are always text, and whose tensors have numbers instead of bytes.
 IS_JSON = ContextVar("rpcnet.is_json", default=False)
@@ -16,12 +21,20 @@ IS_JSON = ContextVar("rpcnet.is_json", default=False)
 _SCALAR = re.compile(r"true|false|-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][-+]?[0-9]+)?")
 _MAP_MARKERS = frozenset([*range(0x80, 0x90), 0xDE, 0xDF])
 _LIST_MARKERS = frozenset([*range(0x90, 0xA0), 0xDC, 0xDD])
-_F32_DIGITS_MAX = 9
+# A key that may not have been a text. It can also match within a text, which only costs time.
+_DOUBTFUL_KEY = re.compile(rf'"(?=[-0-9tfn])(?:null|{_SCALAR.pattern})":')
+# Rounding a normal `f32` to 6 digits also gives each shorter form of it. 9 digits always suffice.
+_F32_DIGITS = range(6, 10)
+_F32_NORMAL_MIN = 2.0**-126
+_FEW_NUMBERS = 8  # These are faster one by one.
 
 
 def parse(text: str | bytes) -> Any:
     """Reads JSON as the input of a codec."""
-    return json.loads(text, object_pairs_hook=to_map, parse_float=_finite, parse_constant=_finite)
+    if isinstance(text, str) and not text.startswith("\N{BYTE ORDER MARK}"):
+        return _DECODER.decode(text)
+    # This creates a decoder for each call, but knows the encodings.
+    return json.loads(text, **_HOOKS)
 
 
 def spells_scalar(key: object) -> bool:
@@ -35,14 +48,73 @@ def _finite(text: str) -> float:
     return number
 
 
+_HOOKS: dict[str, Any] = {"object_pairs_hook": to_map, "parse_float": _finite, "parse_constant": _finite}
+_DECODER = json.JSONDecoder(**_HOOKS)
+
+
 def _shortest_f32(number: float) -> float:
     """Returns the number with the fewest digits that has the same `f32`."""
-    for digits in range(1, _F32_DIGITS_MAX):
+    for digits in range(_F32_DIGITS.start if abs(number) >= _F32_NORMAL_MIN else 1, _F32_DIGITS.stop):
         rounded = float(f"{number:.{digits}g}")
-        with suppress(OverflowError):
-            if SINGLE.pack(rounded) == SINGLE.pack(number):
-                return rounded
-    return float(f"{number:.{_F32_DIGITS_MAX}g}")
+        if array("f", [rounded])[0] == number:
+            break
+    return rounded
+
+
+def _shortest_f32s(numbers: list[float]) -> list[float]:
+    """Equals `_shortest_f32` for each number, but tries each count of digits on all remaining numbers at once."""
+    shortest = list(numbers)
+    places: Sequence[int] = range(len(numbers))
+    remaining = tuple(numbers)
+    for digits in _F32_DIGITS:
+        rounded = list(map(float, (f"%.{digits}g " * len(remaining) % remaining).split()))
+        for place, number in zip(places, rounded):
+            shortest[place] = number
+        differs = list(map(ne, array("f", rounded), remaining))
+        places, remaining = list(compress(places, differs)), tuple(compress(remaining, differs))
+    if min(filter(None, map(abs, numbers)), default=math.inf) < _F32_NORMAL_MIN:
+        return [_shortest_f32(it) if abs(it) < _F32_NORMAL_MIN else short for it, short in zip(numbers, shortest)]
+    return shortest
+
+
+def _unpack_f32s(data: bytes) -> float | list[float]:
+    """Returns the JSON form of a packed `f32`, or of a list of them. Raises `TypeError` for another list."""
+    if data.startswith(F32_MARKER):
+        return _shortest_f32(SINGLE.unpack_from(data, len(F32_MARKER))[0])
+    numbers = unpack(data)
+    count = len(numbers)
+    if data[len(data) - PACKED_F32_BYTES * count :: PACKED_F32_BYTES] != F32_MARKER * count:
+        raise TypeError
+    return _shortest_f32s(numbers) if count > _FEW_NUMBERS else list(map(_shortest_f32, numbers))
+
+
+def _dump(value: object, default: Callable[[object], object] | None = None) -> str:
+    return json.dumps(
+        value, ensure_ascii=False, check_circular=False, allow_nan=False, separators=(",", ":"), default=default
+    )
+
+
+def write_usual(data: object, message: bytes) -> str | None:
+    """Writes the output of a codec, whose packed form is `message`. Returns `None` if a `Writer` must decide."""
+    has_binary = False
+
+    def substitute(value: object) -> object:
+        nonlocal has_binary
+        if type(value) is Packed:
+            return _unpack_f32s(value.data)
+        if not isinstance(value, bytes | bytearray | memoryview):
+            raise TypeError
+        has_binary = True
+        return list(bytes(value))
+
+    try:
+        text = _dump(data, substitute)
+        if has_binary:
+            # `json` takes msgpack's `ExtType` for a tuple with binary data. This raises an error for it.
+            msgpack.unpackb(message, ext_hook=lambda *_: substitute(None))
+    except (ValueError, TypeError):
+        return None
+    return None if _DOUBTFUL_KEY.search(text) else text
 
 
 class Writer:
@@ -53,7 +125,7 @@ class Writer:
         self._unpacker = Unpacker(message)
         self.converted_keys = 0  # The number of keys that were not text.
         self.has_ambiguous_key = False  # Whether a key can be read as text and as another value.
-        self.text = json.dumps(self._value(), ensure_ascii=False, separators=(",", ":"))
+        self.text = _dump(self._value())
 
     def _value(self) -> object:
         marker = self._message[self._unpacker.tell()]

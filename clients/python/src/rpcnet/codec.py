@@ -116,7 +116,9 @@ def _binary(value: Any, encodes: bool) -> Any:
         _check(value, (bytes, bytearray, memoryview), "bytes")
     if encodes:
         charge(value.nbytes if isinstance(value, memoryview) else len(value))
-    return value.tobytes() if is_vector or (isinstance(value, memoryview) and not value.c_contiguous) else value
+    if is_vector or (isinstance(value, memoryview) and not value.c_contiguous):
+        value = value.tobytes()
+    return value
 
 
 def _buffer(value: Any, encodes: bool) -> Any:
