@@ -1,0 +1,10 @@
+"""A program loads only the libraries that it uses."""
+
+import subprocess
+import sys
+
+
+def test_package_loads_no_library_for_websockets_or_proxies():
+    program = "import sys, rpcnet; print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-c", program], text=True).split()
+    assert not {"websockets", "urllib.request"} & set(loaded)
