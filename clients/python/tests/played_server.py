@@ -20,6 +20,11 @@ _PREFIX_BYTES = 4
 _QUIET_ROUND_TRIPS = 5
 
 
+def message_frames(message):
+    parts = [message[at : at + wire.PART_BYTES] for at in range(0, len(message), wire.PART_BYTES)]
+    return b"".join([wire.frame(wire.FRAGMENT, part) for part in parts[:-1]] + [wire.frame(wire.MESSAGE, parts[-1])])
+
+
 class PlayedServer:
     """Answers pings, obeys the windows of streams, and keeps the data of each stream."""
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import msgpack
 import pytest
-from played_server import FIRST_SERVER_STREAM, SERVER_LANE, STREAM_STEP, played
+from played_server import FIRST_SERVER_STREAM, SERVER_LANE, STREAM_STEP, message_frames, played
 from test_credit import DONE, ITEMS, OBEYS, UNARY, UPLOAD, head, lane_request, streaming
 from test_handlers import Director
 from test_nested_calls import DEPTH_FIELD
@@ -27,7 +27,7 @@ NUMBERED = replace(UPLOAD, fields=UNARY.fields)
 
 
 def message(value):
-    return wire.message_frames(msgpack.packb(value))
+    return message_frames(msgpack.packb(value))
 
 
 def numbered_upload(number, item_bytes):

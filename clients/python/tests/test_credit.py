@@ -16,6 +16,7 @@ from played_server import (
     SERVER_CONTROL,
     SERVER_LANE,
     STREAM_STEP,
+    message_frames,
     played,
 )
 
@@ -352,7 +353,7 @@ async def test_worker_completes_uploads_whose_handlers_wait_their_turn(tmp_path)
         pool.release()
 
     streams = [FIRST_SERVER_STREAM + STREAM_STEP * number for number in range(32)]
-    requests = wire.message_frames(msgpack.packb(bytes(64 << 10))) * 48 + frame(wire.END)
+    requests = message_frames(msgpack.packb(bytes(64 << 10))) * 48 + frame(wire.END)
     async with played(tmp_path, OBEYS, [(UPLOAD, store), (UNARY, open_pool)]) as (_, server):
         for stream in streams:
             server.write(stream, streaming(UPLOAD) + requests)

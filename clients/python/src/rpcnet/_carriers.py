@@ -8,7 +8,7 @@ from typing import cast
 
 from ._errors import RpcError, TransportCode, Violation, lost
 from ._mux import Mux
-from ._qmux import RECORD_BYTES, read_varint, varint_size, varints
+from ._qmux import RECORD_BYTES, Bytes, read_varint, varint_size, varints
 from ._tls import Tls, explain
 
 _LINGER = 1.0
@@ -94,8 +94,9 @@ class Socket(asyncio.BufferedProtocol):
         if tls.is_established and not was_established:
             self.mux.peer_names = tls.peer_names()
             self._start()
-        while not self.mux.error and (content := tls.read()):
-            self._split(content)
+        # TLS has copied the data, so its buffer is free for the content.
+        while not self.mux.error and (size := tls.read_into(self._received)):
+            self._split(self._received[:size])
         self._write(b"")
         if self.transport.get_write_buffer_size() > UNSENT_BYTES_MAX:
             raise Violation("TLS messages from a peer that does not read")
@@ -107,17 +108,28 @@ class Socket(asyncio.BufferedProtocol):
         self.mux.send = self._send
         self.mux.set_paused(False)
 
-    def _split(self, data: bytes | memoryview) -> None:
-        buffer = self._buffer
-        buffer += data
-        while buffer and len(buffer) >= varint_size(buffer[0]):
-            size, at = read_varint(buffer, 0)
-            if size > RECORD_BYTES:
-                raise Violation("oversized record; check the target and its scheme", TransportCode.ENCODING)
-            if len(buffer) < at + size:
-                return
-            self.mux.receive(bytes(buffer[at : at + size]))
-            del buffer[: at + size]
+    def _split(self, data: memoryview) -> None:
+        """Passes on the complete records. Only a record that spans two reads is copied."""
+        records: list[Bytes] = []
+        try:
+            while self._buffer and data:
+                missing = _bounds(self._buffer, 0)[1] - len(self._buffer)
+                self._buffer += data[:missing]
+                data = data[missing:]
+                start, end = _bounds(self._buffer, 0)
+                if len(self._buffer) == end:
+                    records.append(self._buffer[start:])
+                    self._buffer.clear()
+            at = 0
+            while at < len(data):
+                start, end = _bounds(data, at)
+                if end > len(data):
+                    self._buffer += data[at:]
+                    break
+                records.append(data[start:end])
+                at = end
+        finally:
+            self.mux.receive(*records)
 
     def _send(self, records: list[bytes]) -> None:
         parts = []
@@ -159,3 +171,14 @@ class Socket(asyncio.BufferedProtocol):
         self._has_ended_output = True
         with suppress(OSError):
             self.transport.write_eof()
+
+
+def _bounds(data: Bytes, at: int) -> tuple[int, int]:
+    """Returns the start and the end of the record whose size is at a position. It is empty until its size is whole."""
+    start = at + varint_size(data[at])
+    if start > len(data):
+        return start, start
+    size, _ = read_varint(data, at)
+    if size > RECORD_BYTES:
+        raise Violation("oversized record; check the target and its scheme", TransportCode.ENCODING)
+    return start, start + size

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from io import BytesIO
 from struct import Struct
 from typing import Any
 
@@ -100,16 +101,9 @@ def frame(kind: int, payload: bytes = b"") -> bytes:
     return U32.pack(kind | len(payload) << 8) + payload
 
 
-def message_frames(message: bytes) -> bytes:
-    if len(message) <= PART_BYTES:
-        return frame(MESSAGE, message)
-    parts = [message[at : at + PART_BYTES] for at in range(0, len(message), PART_BYTES)]
-    return b"".join([frame(FRAGMENT, part) for part in parts[:-1]] + [frame(MESSAGE, parts[-1])])
-
-
-def write_message(stream: Stream, message: Message) -> None:
+def write_message(stream: Stream, message: Message, withholds_last_byte: bool = False) -> None:
     """Writes the frames of a message. A large one is copied only as the stream sends it."""
-    if isinstance(message, bytes) and len(message) < SHARED_BYTES_MIN:
+    if isinstance(message, bytes) and len(message) < SHARED_BYTES_MIN and not withholds_last_byte:
         stream.write(frame(MESSAGE, message))
         return
     left = len(message)
@@ -122,9 +116,9 @@ def write_message(stream: Stream, message: Message) -> None:
                 left -= room
                 stream.write(U32.pack((FRAGMENT if left else MESSAGE) | room << 8))
             piece = rest[:room]
-            stream.write_shared(piece)
             rest = rest[room:]
             room -= len(piece)
+            stream.write_shared(piece[:-1] if withholds_last_byte and not (left or room) else piece)
 
 
 def unpack(layout: Struct, payload: bytes, at: int = 0) -> tuple[Any, ...]:
@@ -282,9 +276,8 @@ class Reader:
         self.stream = stream
         self.is_lane = is_lane
         self._bytes_max = message_bytes_max
-        self._parts = bytearray()
+        self._parts: BytesIO | None = None  # Unlike a `bytearray`, it becomes `bytes` without a copy.
         self._size = 0
-        self._is_in_message = False
 
     async def read(self, *expected: int) -> tuple[int, bytes]:
         """Returns the type and the payload of the next frame. Skips unexpected types if they are optional.
@@ -297,15 +290,16 @@ class Reader:
             end = self._frame_size() if len(inbox) >= _PREFIX_BYTES else _PREFIX_BYTES
             if len(inbox) >= end:
                 kind = inbox[0]
+                if kind in (FRAGMENT, MESSAGE) and MESSAGE in expected:
+                    parts = self._add_part(end)
+                    if kind == MESSAGE:
+                        return self._take_message(parts)
+                    continue
                 payload = bytes(inbox[_PREFIX_BYTES:end])
                 stream.consume(end)
-                if kind in (FRAGMENT, MESSAGE) and MESSAGE in expected:
-                    self._add_part(payload)
-                    if kind == MESSAGE:
-                        return self._take_message()
-                elif kind in expected and not self._is_in_message:
+                if kind in expected and not self._parts:
                     return kind, payload
-                elif kind >= CRITICAL:
+                if kind >= CRITICAL:
                     raise self._violation(f"unexpected frame {kind:#x}")
             elif stream.has_ended or stream.is_dropped:
                 if FINISHED in expected and not (inbox or stream.was_reset or stream.is_dropped):
@@ -356,17 +350,20 @@ class Reader:
                 raise self._violation("oversized frame")
         return _PREFIX_BYTES + size
 
-    def _add_part(self, part: bytes) -> None:
-        self._is_in_message = True
-        self._size += len(part)
+    def _add_part(self, end: int) -> BytesIO:
+        """Consumes the next frame, which has a part of a message. Returns all parts that are within the limit."""
+        parts = self._parts = self._parts or BytesIO()
+        self._size += end - _PREFIX_BYTES
         if self._size <= self._bytes_max:
-            self._parts += part
+            with memoryview(self.stream.inbox) as inbox, inbox[_PREFIX_BYTES:end] as part:
+                parts.write(part)
+        self.stream.consume(end)
+        return parts
 
-    def _take_message(self) -> tuple[int, bytes]:
-        result = (MESSAGE, bytes(self._parts)) if self._size <= self._bytes_max else (TOO_LARGE, b"")
-        self._parts = bytearray()
+    def _take_message(self, parts: BytesIO) -> tuple[int, bytes]:
+        result = (MESSAGE, parts.getvalue()) if self._size <= self._bytes_max else (TOO_LARGE, b"")
+        self._parts = None
         self._size = 0
-        self._is_in_message = False
         return result
 
     def _violation(self, what: str) -> Violation:

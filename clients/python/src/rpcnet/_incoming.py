@@ -194,7 +194,8 @@ class Incoming:
                 stream = await self._session.mux.open(is_unidirectional=True)
             heads = frame(wire.LANE_ID, lane.id.to_bytes(8, "little")) + frame(wire.RESPONSE, head)
             # The id is freed before the last byte, after which the server may use it again.
-            stream.write(wire.RESPONSE_STREAM + heads + wire.message_frames(message)[:-1])
+            stream.write(wire.RESPONSE_STREAM + heads)
+            wire.write_message(stream, message, withholds_last_byte=True)
             last = message[-1:]
         if not await stream.drain():
             stream = lane
@@ -214,7 +215,9 @@ class Incoming:
         stream.on_end = watch
         watch()
         head, message = await self._respond()
-        stream.write(frame(wire.RESPONSE, head) + wire.message_frames(message), is_last=True)
+        stream.write(frame(wire.RESPONSE, head))
+        wire.write_message(stream, message)
+        stream.write(b"", is_last=True)
         stream.drop()
         await stream.drain(0)
 
@@ -456,7 +459,7 @@ class Incoming:
                 if not self._status:
                     self._start()
                     message = self._encode(method, method.response, item)
-                    stream.write(wire.message_frames(message))
+                    wire.write_message(stream, message)
                 await stream.flush(len(message))
                 if not self._status and not await stream.drain():
                     self._status = self._status or Status.CANCELLED

@@ -28,7 +28,9 @@ _WINDOW_STEPS = 4
 # The data that the first stream may send before the server's windows are known. The hello fits.
 _EARLY_BYTES = 1024
 QUEUED_BYTES = 256 << 10
-_BATCH_BYTES = 64 << 10
+# A write to the socket has the data between two pings of `Pacing`, within these limits.
+_BATCH_BYTES_MIN = 64 << 10
+_BATCH_BYTES_MAX = 256 << 10
 _FRAME_DATA_BYTES = RECORD_BYTES - 32
 UNLIMITED = (1 << 62) - 1
 _INCOMING_CALL_STREAMS = 1156
@@ -111,6 +113,34 @@ class Stream:
                 self._backlog.appendleft(data[room:])
             self.outbox += data[:room]
             self._backlog_bytes -= min(len(data), room)
+
+    def move_to_frames(self, size: int, is_last: bool, frames: list[bytes]) -> None:
+        """Appends the frames for the next bytes, which then count as sent."""
+        while True:
+            part = min(size, _FRAME_DATA_BYTES)
+            size -= part
+            kind = qmux.STREAM | qmux.HAS_OFFSET | qmux.HAS_LENGTH | (qmux.IS_LAST if is_last and not size else 0)
+            frames.append(varints(kind, self.id, self.sent, part) + self._take(part))
+            self.sent += part
+            if not size:
+                break
+        if self._backlog:
+            self.refill()
+
+    def _take(self, size: int) -> qmux.Bytes:
+        """Removes the next bytes. Those from the backlog skip `outbox` if they can."""
+        if len(self.outbox) < size:
+            if not self.outbox and self._backlog and len(data := self._backlog[0]) > size:
+                self._backlog[0] = data[size:]
+                self._backlog_bytes -= size
+                return data[:size]
+            self.refill()
+        if len(self.outbox) == size:
+            taken, self.outbox = self.outbox, bytearray()
+        else:
+            taken = self.outbox[:size]
+            del self.outbox[:size]
+        return taken
 
     def unsent(self) -> int:
         return len(self.outbox) + self._backlog_bytes
@@ -233,6 +263,7 @@ class Mux:
         self._credit = _EARLY_BYTES
         self._is_flush_due = False
         self._is_paused = True
+        self._unreported: Stream | None = None  # Has received data of which its reader does not know yet.
 
         self._pings_sent = 0
         self._pings_answered = 0
@@ -329,7 +360,16 @@ class Mux:
             self.schedule(None)
         self.on_heard()
 
-    def receive(self, record: bytes) -> None:
+    def receive(self, *records: qmux.Bytes) -> None:
+        """Applies records, and keeps no view of them. Reports consecutive large frames of a stream together."""
+        try:
+            for record in records:
+                self._receive_record(record)
+        finally:
+            if self._unreported:
+                self._report_input(self._unreported)
+
+    def _receive_record(self, record: qmux.Bytes) -> None:
         at = 0
         while at < len(record) and not self.error:
             kind, at = read_varint(record, at)
@@ -338,10 +378,14 @@ class Mux:
                 raise Violation(what, TransportCode.VIOLATION)
             if kind & ~qmux.STREAM_FLAGS == qmux.STREAM:
                 id, offset, data, at = qmux.read_stream_frame(kind, record, at)
+                if self._unreported and self._unreported.id != id:
+                    self._report_input(self._unreported)
                 self._extend(id, offset, data, has_ended=kind & qmux.IS_LAST != 0)
             else:
                 numbers, data, at = qmux.read_other_frame(kind, record, at)
-                self._apply(kind, numbers, data)
+                if self._unreported:
+                    self._report_input(self._unreported)
+                self._apply(kind, numbers, bytes(data))
 
     def _apply(self, kind: int, numbers: list[int], data: bytes) -> None:
         if kind == qmux.RESET:
@@ -425,7 +469,7 @@ class Mux:
             self._on_stream(self._streams[new_id])
         return self._streams.get(id)
 
-    def _extend(self, id: int, offset: int, data: bytes, has_ended: bool, was_reset: bool = False) -> None:
+    def _extend(self, id: int, offset: int, data: qmux.Bytes, has_ended: bool, was_reset: bool = False) -> None:
         stream = self._find(id, sends=False)
         if (stream is None or stream.has_ended) and not data:
             return
@@ -438,12 +482,19 @@ class Mux:
         stream.was_reset = was_reset
         if not stream.is_dropped:
             stream.inbox += data
-        stream.on_input()
-        self.liveness.on_data(self.liveness.heard_at)
-        self.on_data()
+        if len(data) > SMALL_BYTES and not has_ended:
+            self._unreported = stream
+            return
+        self._report_input(stream)
         if has_ended:
             self.schedule(stream)
             stream.on_end()
+
+    def _report_input(self, stream: Stream) -> None:
+        self._unreported = None
+        stream.on_input()
+        self.liveness.on_data(self.liveness.heard_at)
+        self.on_data()
 
     def set_paused(self, is_paused: bool) -> None:
         self._is_paused = is_paused
@@ -493,16 +544,17 @@ class Mux:
         self._write_batch()
 
     def _write_batch(self) -> None:
-        """Writes one batch of the due frames. The streams take turns, with up to one record each."""
+        """Writes one batch of the due frames. The streams take turns, with up to one record each unless alone."""
         if self.error or self._is_paused:
             return
         now = monotonic()
         frames = self._connection_frames()
         size = 0
-        while self._scheduled and size < _BATCH_BYTES:
+        room = min(max(self._pacing.bytes_per_ping, _BATCH_BYTES_MIN), _BATCH_BYTES_MAX)
+        while self._scheduled and size < room:
             stream = next(iter(self._scheduled))
             del self._scheduled[stream]
-            size += self._take_turn(stream, frames)
+            size += self._take_turn(stream, frames, 1 if self._scheduled else ceil((room - size) / _FRAME_DATA_BYTES))
         if self._bidirectional.retired:
             frames.append(varints(qmux.MAX_STREAMS, self._bidirectional.raise_accept_limit()))
         if self._unidirectional.retired:
@@ -536,8 +588,8 @@ class Mux:
         self._pacing.on_ping(number, now)
         return varints(qmux.PING, number)
 
-    def _take_turn(self, stream: Stream, frames: list[bytes]) -> int:
-        """Appends the due frames of a stream. Returns the size of their data."""
+    def _take_turn(self, stream: Stream, frames: list[bytes], records: int) -> int:
+        """Appends the due frames of a stream, with data for at most `records`. Returns the size of their data."""
         if stream.is_stop_due and not stream.has_ended:
             stream.is_stop_due = False
             frames.append(varints(qmux.STOP, stream.id, 0))
@@ -549,19 +601,16 @@ class Mux:
 
         stream_credit = min(stream.credit, stream.granted) - stream.sent
         connection_credit = self._credit - self._pacing.sent
-        allowance = self._pacing.allowance(len(stream.outbox))
+        unsent = stream.unsent()
+        allowance = self._pacing.allowance(unsent)
         if stream.outbox and not allowance:
             self._held_back[stream] = None
-        size = min(len(stream.outbox), _FRAME_DATA_BYTES, stream_credit, connection_credit, allowance)
-        is_last = stream.is_ending and not stream.is_end_sent and size == stream.unsent()
+        size = min(unsent, records * _FRAME_DATA_BYTES, stream_credit, connection_credit, allowance)
+        is_last = stream.is_ending and not stream.is_end_sent and size == unsent
         if is_last and stream.is_reset:
             frames.append(varints(qmux.RESET, stream.id, 0, stream.sent))
         elif size or is_last:
-            kind = qmux.STREAM | qmux.HAS_OFFSET | qmux.HAS_LENGTH | (qmux.IS_LAST if is_last else 0)
-            frames.append(varints(kind, stream.id, stream.sent, size) + stream.outbox[:size])
-            del stream.outbox[:size]
-            stream.refill()
-            stream.sent += size
+            stream.move_to_frames(size, is_last, frames)
             self._pacing.sent += size
             stream.writable.set()
             if stream.outbox:

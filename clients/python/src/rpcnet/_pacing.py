@@ -48,8 +48,12 @@ class Pacing:
         limit = self._confirmed.bytes + self._window + reserve
         return limit - self.sent if limit > self.sent else 0
 
+    @property
+    def bytes_per_ping(self) -> int:
+        return self._window // _PINGS_PER_WINDOW
+
     def needs_ping(self) -> bool:
-        return self.sent - self._marked >= self._window // _PINGS_PER_WINDOW
+        return self.sent - self._marked >= self.bytes_per_ping
 
     def on_ping(self, number: int, now: float) -> None:
         if self.sent == self._marked:

@@ -5,6 +5,7 @@ from dataclasses import astuple, dataclass
 from ._errors import TransportCode, Violation
 
 RECORD_BYTES = 16_382
+Bytes = bytes | bytearray | memoryview
 
 # The types of frames.
 PADDING = 0x00
@@ -80,7 +81,7 @@ def varint_size(first_byte: int) -> int:
     return 1 << (first_byte >> 6)
 
 
-def read_varint(data: bytes | bytearray, at: int) -> tuple[int, int]:
+def read_varint(data: Bytes, at: int) -> tuple[int, int]:
     """Returns the integer at a position, and the position after it."""
     if at >= len(data):
         raise Violation("truncated frame", TransportCode.ENCODING)
@@ -97,7 +98,7 @@ def read_varint(data: bytes | bytearray, at: int) -> tuple[int, int]:
     return int.from_bytes(data[at:end]) & mask, end
 
 
-def _read_sized(data: bytes, at: int) -> tuple[bytes, int]:
+def _read_sized(data: Bytes, at: int) -> tuple[Bytes, int]:
     size, start = read_varint(data, at)
     end = start + size
     if end > len(data):
@@ -105,7 +106,7 @@ def _read_sized(data: bytes, at: int) -> tuple[bytes, int]:
     return data[start:end], end
 
 
-def read_stream_frame(kind: int, record: bytes, at: int) -> tuple[int, int, bytes, int]:
+def read_stream_frame(kind: int, record: Bytes, at: int) -> tuple[int, int, Bytes, int]:
     """Reads a stream frame after its type. Returns the stream's id, the offset, the data and the next position."""
     id, at = read_varint(record, at)
     offset = 0
@@ -117,7 +118,7 @@ def read_stream_frame(kind: int, record: bytes, at: int) -> tuple[int, int, byte
     return id, offset, data, at
 
 
-def read_other_frame(kind: int, record: bytes, at: int) -> tuple[list[int], bytes, int]:
+def read_other_frame(kind: int, record: Bytes, at: int) -> tuple[list[int], Bytes, int]:
     """Reads another frame after its type. Returns its integers, its bytes and the next position."""
     if kind not in _INTEGERS:
         raise Violation(f"unknown QMux frame {kind:#x}", TransportCode.ENCODING)
@@ -125,7 +126,7 @@ def read_other_frame(kind: int, record: bytes, at: int) -> tuple[list[int], byte
     for _ in range(_INTEGERS[kind]):
         number, at = read_varint(record, at)
         numbers.append(number)
-    data = b""
+    data: Bytes = b""
     if kind in _SIZED:
         data, at = _read_sized(record, at)
     return numbers, data, at
@@ -165,7 +166,7 @@ class Parameters:
         return Parameters(*values.values())
 
 
-def _read_parameter(value: bytes) -> int:
+def _read_parameter(value: Bytes) -> int:
     if not value or varint_size(value[0]) != len(value):
         raise Violation("invalid transport parameter", TransportCode.PARAMETER)
     return read_varint(value, 0)[0]

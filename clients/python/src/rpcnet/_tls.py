@@ -11,7 +11,6 @@ from ._identity import certificate_names
 from ._target import Target
 
 PROTOCOL = "qmux-02.rpcnet-1"
-_RECORD_BYTES = 16 << 10
 _URL = re.compile(r"[A-Za-z][A-Za-z0-9+-]+:/")  # A single letter is a drive on Windows.
 # The start of PKCS #12: a SEQUENCE, whose length has up to 5 bytes, with the version 3 and another SEQUENCE.
 _PKCS12 = re.compile(rb"\x30.{1,5}\x02\x01\x03\x30", re.DOTALL)
@@ -24,6 +23,7 @@ class Tls:
     def __init__(self, target: Target, config: Config) -> None:
         self.is_established = False
         self.is_closed_by_peer = False
+        self._failure: ssl.SSLError | None = None
         self._incoming = ssl.MemoryBIO()
         self._outgoing = ssl.MemoryBIO()
         # Certificates and SNI have names without the final dot.
@@ -37,18 +37,29 @@ class Tls:
                 self._session.do_handshake()
                 self.is_established = True
 
-    def read(self) -> bytes:
-        """Returns the content of the next record, or nothing if there is none."""
-        if not self.is_established or not (self._incoming.pending or self._session.pending()):
-            return b""
-        try:
-            content = self._session.read(_RECORD_BYTES)
-        except ssl.SSLWantReadError:
-            return b""
-        except ssl.SSLZeroReturnError:
-            content = b""
-        self.is_closed_by_peer = not content
-        return content
+    def read_into(self, buffer: memoryview) -> int:
+        """Decrypts the next records, as far as they fit. Returns the size of their content."""
+        if self._failure:
+            raise self._failure
+        size = 0
+        while self.is_established and size < len(buffer) and (self._incoming.pending or self._session.pending()):
+            try:
+                count: int = self._session.read(len(buffer) - size, buffer[size:])  # type: ignore[assignment]
+            except ssl.SSLWantReadError:
+                break
+            except ssl.SSLZeroReturnError:
+                count = 0
+            except ssl.SSLError as error:
+                if not size:
+                    raise
+                # The content before an alert comes first. The next call raises the error.
+                self._failure = error
+                break
+            if not count:
+                self.is_closed_by_peer = True
+                break
+            size += count
+        return size
 
     def peer_names(self) -> list[str]:
         """Returns the names in the server's certificate, or none if it was not verified."""

@@ -30,7 +30,7 @@ class WebSocket(Socket):
         self.protocol.send_request(self._request)
         self._send([])
 
-    def _split(self, data: bytes | memoryview) -> None:
+    def _split(self, data: memoryview) -> None:
         self.protocol.receive_data(bytes(data))
         for event in self.protocol.events_received():
             if isinstance(event, frames.Frame):
