@@ -46,6 +46,20 @@ def test_usual_values_need_no_writer(monkeypatch):
     row = codec.record(Pair, Field("a", "a", F32), Field("b", "b", BINARY))
     assert outcome(list_of(row), [Pair(0.1, b"a")]) == '[{"a":0.1,"b":[97]}]'
     assert outcome(map_of(STR, list_of(F32)), {"2026-01-01": [0.1]}) == '{"2026-01-01":[0.1]}'
+    assert outcome(map_of(I64, STR), {-1: "a"}) == '{"-1":"a"}'
+
+
+@pytest.mark.parametrize("key", ["0", "-1", "-0", "01", "+1", " 1", "1_0", "١", "1.0", "true", "a", "", str(2**63)])
+def test_integer_keys_are_read_as_one_by_one(key):
+    def read(keys, value):
+        try:
+            with _json._converting("read"):
+                return map_of(keys, F64)({"7": 0.5, key: value}, False)
+        except ValueError as error:
+            return error.args
+
+    for value in (0.5, None):
+        assert read(I64, value) == read(codec.lazy(lambda: I64), value)
 
 
 def shortest(number):

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from typing import Any, TypeVar, overload
 
 from ._blocking import BlockingStream
-from ._json_text import IS_JSON, Writer, parse, write_usual
+from ._json_text import IS_JSON, Writer, has_doubtful_key, parse, write_usual
 from ._lookup import annotation_of, check_variant, codec_of, method_of
 from ._messages import Codec, Invalid, Refusal, pack
 
@@ -68,17 +68,30 @@ def _write(codec: Codec, value: object) -> str:
     with _converting("write JSON"):
         data = codec(value, True)
         message = pack(data)
-        if text := write_usual(data, message):
+        text = write_usual(data, message)
+        if text and (not has_doubtful_key(text) or _is_read_as(codec, text, message)):
             return text
         written = Writer(message)
         if written.has_ambiguous_key:
-            read_back = Writer(pack(codec(codec(parse(written.text), False), True)))
+            read_back = Writer(_read_back(codec, written.text))
             if read_back.converted_keys != written.converted_keys:
                 raise Invalid(
                     "JSON cannot represent the type of a map's keys: derive `JsonSchema` for a type that has no "
                     "description, or give a tag to an untagged enum"
                 )
         return written.text
+
+
+def _read_back(codec: Codec, text: str) -> bytes:
+    """Returns the message of the value that a reader finds in a text."""
+    return pack(codec(codec(parse(text), False), True))
+
+
+def _is_read_as(codec: Codec, text: str, message: bytes) -> bool:
+    try:
+        return _read_back(codec, text) == message
+    except (ValueError, TypeError, OverflowError):
+        return False
 
 
 @contextmanager

@@ -5,6 +5,7 @@ import math
 import re
 from array import array
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from contextvars import ContextVar
 from itertools import compress
 from operator import ne
@@ -21,10 +22,11 @@ IS_JSON = ContextVar("rpcnet.is_json", default=False)
 _SCALAR = re.compile(r"true|false|-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][-+]?[0-9]+)?")
 _MAP_MARKERS = frozenset([*range(0x80, 0x90), 0xDE, 0xDF])
 _LIST_MARKERS = frozenset([*range(0x90, 0xA0), 0xDC, 0xDD])
-# A key that may not have been a text. It can also match within a text, which only costs time.
+# It can also match within a text, which only costs time.
 _DOUBTFUL_KEY = re.compile(rf'"(?=[-0-9tfn])(?:null|{_SCALAR.pattern})":')
-# Rounding a normal `f32` to 6 digits also gives each shorter form of it. 9 digits always suffice.
-_F32_DIGITS = range(6, 10)
+_F32_FORMATS = [f"%.{digits}g " for digits in range(1, 10)]
+# Rounding a normal `f32` to 6 digits also gives each shorter form of it.
+_NORMAL_F32_FORMATS = _F32_FORMATS[5:]
 _F32_NORMAL_MIN = 2.0**-126
 _FEW_NUMBERS = 8  # These are faster one by one.
 
@@ -42,6 +44,15 @@ def spells_scalar(key: object) -> bool:
     return isinstance(key, str) and _SCALAR.fullmatch(key) is not None
 
 
+def with_integer_keys(entries: dict[Any, Any]) -> dict[Any, Any]:
+    """Converts the keys of a map of JSON if all of them are integers in their usual spelling."""
+    with suppress(ValueError, TypeError):
+        keys = list(map(int, entries))
+        if list(map(str, keys)) == list(entries):
+            return dict(zip(keys, entries.values()))
+    return entries
+
+
 def _finite(text: str) -> float:
     if not math.isfinite(number := float(text)):
         raise Invalid("JSON cannot represent infinity or NaN")
@@ -54,9 +65,10 @@ _DECODER = json.JSONDecoder(**_HOOKS)
 
 def _shortest_f32(number: float) -> float:
     """Returns the number with the fewest digits that has the same `f32`."""
-    for digits in range(_F32_DIGITS.start if abs(number) >= _F32_NORMAL_MIN else 1, _F32_DIGITS.stop):
-        rounded = float(f"{number:.{digits}g}")
-        if array("f", [rounded])[0] == number:
+    single = array("f", (0,))
+    for form in _NORMAL_F32_FORMATS if abs(number) >= _F32_NORMAL_MIN else _F32_FORMATS:
+        single[0] = rounded = float(form % number)
+        if single[0] == number:
             break
     return rounded
 
@@ -66,8 +78,8 @@ def _shortest_f32s(numbers: list[float]) -> list[float]:
     shortest = list(numbers)
     places: Sequence[int] = range(len(numbers))
     remaining = tuple(numbers)
-    for digits in _F32_DIGITS:
-        rounded = list(map(float, (f"%.{digits}g " * len(remaining) % remaining).split()))
+    for form in _NORMAL_F32_FORMATS:
+        rounded = list(map(float, (form * len(remaining) % remaining).split()))
         for place, number in zip(places, rounded):
             shortest[place] = number
         differs = list(map(ne, array("f", rounded), remaining))
@@ -95,7 +107,7 @@ def _dump(value: object, default: Callable[[object], object] | None = None) -> s
 
 
 def write_usual(data: object, message: bytes) -> str | None:
-    """Writes the output of a codec, whose packed form is `message`. Returns `None` if a `Writer` must decide."""
+    """Writes a codec's output, which `message` has packed. Does not check keys. Returns `None` on failure."""
     has_binary = False
 
     def substitute(value: object) -> object:
@@ -114,7 +126,12 @@ def write_usual(data: object, message: bytes) -> str | None:
             msgpack.unpackb(message, ext_hook=lambda *_: substitute(None))
     except (ValueError, TypeError):
         return None
-    return None if _DOUBTFUL_KEY.search(text) else text
+    return text
+
+
+def has_doubtful_key(text: str) -> bool:
+    """Returns whether the result of `write_usual` may have a key that was not a text, or would not be read as one."""
+    return _DOUBTFUL_KEY.search(text) is not None
 
 
 class Writer:

@@ -394,6 +394,7 @@ def map_of(keys: Codec, values: Codec, as_pairs: bool = False) -> Codec:
     """A `dict`, or a list of pairs if the keys cannot be those of a `dict`."""
     unchanged_keys = None if as_pairs else Unchanged.of(keys)
     unchanged_values = Unchanged.of(values)
+    has_integer_keys = unchanged_keys is not None and unchanged_keys.cls is int
 
     def size_of(entries: dict[Any, Any]) -> int:
         size = unchanged_keys.size_of(entries) if unchanged_keys else 0
@@ -412,6 +413,8 @@ def map_of(keys: Codec, values: Codec, as_pairs: bool = False) -> Codec:
             size = size_of(value)
             # Another thread may change the map during the conversion.
             value = value.copy()
+        elif has_integer_keys and type(value) is dict and _json_text.IS_JSON.get():
+            value = _json_text.with_integer_keys(value)
         if type(value) is dict and is_unchanged(value):
             charge(size)
             return value
