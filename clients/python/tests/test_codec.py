@@ -207,3 +207,12 @@ def test_strided_view_is_sent_as_bytes_or_fails_the_call():
             assert method.decode(form, method.encode(form, strided)) == strided.tobytes()
         with pytest.raises(RpcError, match="cannot encode"):
             method.encode(codec.OPAQUE, [strided])
+
+
+def test_struct_with_absent_fields_needs_no_general_code(monkeypatch):
+    sparse = codec.record(Pair, *(Field(it, it, option(STR), optional=True, absent_as_none=True) for it in "ab"))
+    monkeypatch.delattr(codec.Fields, "encode")
+    monkeypatch.delattr(codec.Fields, "decode")
+    for value, data in [(Pair(None, None), {}), (Pair(None, "x"), {"b": "x"}), (Pair("x", "y"), {"a": "x", "b": "y"})]:
+        assert encode(sparse, value) == msgpack.packb(data)
+        assert decode(sparse, msgpack.packb(data)) == value

@@ -21,6 +21,7 @@ Color = enum.Enum("Color", "RED")
 ROW = codec.record(Pair, Field("a", "a", U8), Field("b", "b", option(STR)))
 NESTED = codec.record(Pair, Field("a", "a", ROW), Field("b", "b", list_of(STR)))
 FLAT = codec.record(Pair, Field("a", "x", F32), Field("b", "y", ROW, flattened=True))
+SPARSE = codec.record(Pair, *(Field(it, it, option(STR), optional=True, absent_as_none=True) for it in "ab"))
 TEXT = "x" * 200
 
 
@@ -45,6 +46,8 @@ KINDS = {
     "last row": (list_of(ROW), lambda size: [Pair(1, None), Pair(1, "x" * size)]),
     "records": (list_of(NESTED), lambda size: [Pair(Pair(1, TEXT), [TEXT])] * (size // 400)),
     "flattened": (list_of(FLAT), lambda size: [Pair(0.5, Pair(1, TEXT))] * (size // 200)),
+    "sparse": (list_of(SPARSE), lambda size: [Pair(None, TEXT), Pair(TEXT, None)] * (size // 400)),
+    "gaps": (list_of(option(STR)), lambda size: [None, TEXT] * (size // 200)),
     "tree": (TREE, tree),
     "map": (map_of(U64, STR), lambda size: dict.fromkeys(range(size // 200), TEXT)),
     "document": (OPAQUE, lambda size: {"items": [{"text": TEXT, "number": 0.5}] * (size // 220)}),

@@ -3,7 +3,7 @@
 The count is never above the real size. A container charges the first byte of each item, and a value the rest of itself.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from contextvars import ContextVar
 from itertools import chain, islice
 from math import inf
@@ -65,9 +65,9 @@ def require(size: int) -> None:
         charge(size)
 
 
-def total_length(items: Collection[Any]) -> int:
-    """Returns the sum of the lengths, which it requires on the way. Raises `TypeError` for an item without one."""
-    lengths = map(len, items)
+def total_length(items: Collection[Any], length: Callable[[Any], int]) -> int:
+    """Returns the sum of the lengths, which it requires on the way."""
+    lengths = map(length, items)
     if len(items) <= _RUN_ITEMS:
         return sum(lengths)
     total = 0

@@ -6,7 +6,7 @@ A shortcut returns `None` for any other value. The general code in `codec` then 
 import struct
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
-from operator import countOf
+from operator import countOf, length_hint
 from typing import Any, TypeVar
 
 import msgpack  # type: ignore[import-not-found, import-untyped, unused-ignore]
@@ -56,14 +56,16 @@ class Unchanged:
     def size_of(self, items: Collection[Any]) -> int:
         """Returns the bytes to charge if the promise covers the items. It can refuse them sooner than `covers` ends."""
         if self.cls is float:
-            return DOUBLE.size * len(items)
+            return DOUBLE.size * (countOf(map(type, items), float) if self.includes_none else len(items))
         try:
-            return total_length(items) if self.has_length else 0
+            return total_length(items, length_hint if self.includes_none else len) if self.has_length else 0
         except (TypeError, RuntimeError):  # Another thread may have changed a map.
             return 0
 
     def covers(self, items: Collection[Any]) -> bool:
         """Returns whether all items have exactly the class, and are within the limits."""
+        if self.includes_none:
+            items = [item for item in items if item is not None]
         if not _all_are(self.cls, items):
             return False
         return not (self.limits and items) or (self.limits[0] <= min(items) and max(items) <= self.limits[1])

@@ -25,6 +25,12 @@ class Entry:
     codec: Codec
     is_f32: bool
     omits_none: bool
+    is_optional: bool  # Rust accepts a missing entry.
+
+    @property
+    def may_be_absent(self) -> bool:
+        """Whether `None` and a missing entry stand for each other."""
+        return self.omits_none and self.is_optional
 
 
 def entry_bytes(key: str) -> int:
@@ -50,18 +56,32 @@ class Compiled:
     @cached_property
     def encode(self) -> Callable[[Any], Any]:
         """Converts an instance to a `dict`, or returns `None` if it is unusual."""
-        lines = [*self.take_attributes(), f"size = {self.outline_bytes}", *self._convert_fields(encodes=True)]
-        pairs = ", ".join(f"{entry.sent_key!r}: field{index}" for index, entry in self.entries)
-        return self.compile("value", [*lines, "charge(size)", f"return {{{pairs}}}"])
+        lines = [*self.take_attributes(permits_absent=True), "size = 0", "data = {}"]
+        for index, entry in self.entries:
+            steps = _with_path(entry, _conversion(index, entry, encodes=True))
+            steps.append(f"data[{entry.sent_key!r}] = field{index}")
+            if entry.may_be_absent:
+                steps = _under(f"if field{index} is not None:", [*steps, f"size += {entry_bytes(entry.sent_key)}"])
+            lines += steps
+        required = sum(entry_bytes(entry.sent_key) for _, entry in self.entries if not entry.may_be_absent)
+        return self.compile("value", [*lines, f"charge(size + {required})", "return data"])
 
     @cached_property
     def decode(self) -> Callable[[Any], Any]:
-        """Converts a `dict` to an instance, or returns `None` unless it has exactly the expected keys."""
-        lines = [f"if type(value) is not dict or len(value) != {len(self.entries)}: return None"]
+        """Converts a `dict` to an instance, or returns `None` if it lacks a required key or has an unexpected one."""
+        counts = [f"({entry.received_key!r} in value)" for _, entry in self.entries if entry.may_be_absent]
+        count = f"sum([{', '.join(counts)}], {len(self.entries) - len(counts)})" if counts else len(self.entries)
+        lines = [f"if type(value) is not dict or len(value) != {count}: return None"]
+        conversions = []
         for index, entry in self.entries:
-            lines.append(f"try: field{index} = value[{entry.received_key!r}]")
-            lines.append("except KeyError: return None")
-        return self.compile("value", [*lines, *self._convert_fields(encodes=False), f"return {self.instance()}"])
+            steps = _with_path(entry, _conversion(index, entry, encodes=False))
+            if entry.may_be_absent:
+                lines.append(f"field{index} = value.get({entry.received_key!r})")
+                conversions += _under(f"if {entry.received_key!r} in value:", steps)
+            else:
+                lines += [f"try: field{index} = value[{entry.received_key!r}]", "except KeyError: return None"]
+                conversions += steps
+        return self.compile("value", [*lines, *conversions, f"return {self.instance()}"])
 
     def reader(self) -> Read:
         """Compiles a reader that expects the keys in their order, and compares them without decoding them."""
@@ -81,19 +101,13 @@ class Compiled:
                 lines += _conversion(index, entry, encodes=False)
         return self.compile("unpacker", [*lines, f"return {self.instance()}"], read_map=_read_map, **readers)
 
-    def take_attributes(self) -> list[str]:
-        """Returns the lines that read the fields of `value`, or give up unless all of them are sent."""
+    def take_attributes(self, permits_absent: bool = False) -> list[str]:
+        """Returns the lines that read the fields of `value`, or give up if one is not sent and must be."""
         lines = ["if type(value) is not cls or getattr(value, '__absent__', None): return None"]
         for index, entry in self.entries:
             lines.append(f"field{index} = value.{entry.attribute}")
-            if entry.omits_none:
+            if entry.omits_none and not (permits_absent and entry.may_be_absent):
                 lines.append(f"if field{index} is None: return None")
-        return lines
-
-    def _convert_fields(self, encodes: bool) -> list[str]:
-        lines = []
-        for index, entry in self.entries:
-            lines += _with_path(entry, _conversion(index, entry, encodes))
         return lines
 
     def instance(self) -> str:
@@ -125,11 +139,14 @@ def _conversion(index: int, entry: Entry, encodes: bool) -> list[str]:
     return [*lines, f"else: size += {unchanged.size_source(field)}"] if encodes else lines
 
 
+def _under(head: str, lines: list[str]) -> list[str]:
+    return [head, *(f"    {line}" for line in lines)]
+
+
 def _with_path(entry: Entry, lines: list[str]) -> list[str]:
     """Makes the errors of some lines name the field."""
     return [
-        "try:",
-        *(f"    {line}" for line in lines),
+        *_under("try:", lines),
         "except ValueError as error:",
         f"    raise locate(error, {step_to(entry.sent_key)!r}, '{entry.attribute}: ') from None",
     ]

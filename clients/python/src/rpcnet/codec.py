@@ -558,7 +558,8 @@ def _flat(data: Any) -> Any:
 
 def _entry(field: Field) -> Entry:
     received_key = field.written_as or field.name
-    return Entry(field.attribute, field.name, received_key, field.codec, field.codec is F32, field.absent_as_none)
+    is_f32 = field.codec is F32
+    return Entry(field.attribute, field.name, received_key, field.codec, is_f32, field.absent_as_none, field.optional)
 
 
 def record(cls: type, *fields: Field, denies_unknown: bool = False) -> Codec:
