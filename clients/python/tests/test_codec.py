@@ -51,6 +51,8 @@ def test_collections_have_the_values_and_errors_of_their_items(inner):
     hidden = codec.lazy(lambda: inner)
     for items in [[], b"", b"abcd", *itertools.product(VALUES, repeat=2), *([value] * 16 for value in VALUES)]:
         assert_same(list_of(inner), list_of(hidden), items, items)
+        pairs = codec.tuple_of(inner, inner)
+        assert_same(list_of(pairs), list_of(codec.lazy(lambda pairs=pairs: pairs)), [items] * 2, [items] * 2)
         entries = dict(enumerate(items, 250))
         assert_same(map_of(U8, inner), map_of(U8, hidden), entries, entries)
 

@@ -48,6 +48,7 @@ KINDS = {
     "flattened": (list_of(FLAT), lambda size: [Pair(0.5, Pair(1, TEXT))] * (size // 200)),
     "sparse": (list_of(SPARSE), lambda size: [Pair(None, TEXT), Pair(TEXT, None)] * (size // 400)),
     "gaps": (list_of(option(STR)), lambda size: [None, TEXT] * (size // 200)),
+    "tuples": (list_of(codec.tuple_of(F64, STR)), lambda size: [(0.5, TEXT)] * (size // 200)),
     "tree": (TREE, tree),
     "map": (map_of(U64, STR), lambda size: dict.fromkeys(range(size // 200), TEXT)),
     "document": (OPAQUE, lambda size: {"items": [{"text": TEXT, "number": 0.5}] * (size // 220)}),

@@ -11,8 +11,8 @@ from typing import Any
 
 from ._messages import HEADER_BYTES_MAX, pack
 
-# The number of texts whose lengths are added between two comparisons with the limit.
-_RUN_ITEMS = 1024
+# The number of items whose sizes are added between two comparisons with the limit.
+RUN_ITEMS = 1024
 # Of the opaque values in a message, the first ones of this number are sampled, and then one in this number.
 _SAMPLED_EVERY = 16
 _SAMPLE_WIDTH = 32
@@ -68,11 +68,11 @@ def require(size: int) -> None:
 def total_length(items: Collection[Any], length: Callable[[Any], int]) -> int:
     """Returns the sum of the lengths, which it requires on the way."""
     lengths = map(length, items)
-    if len(items) <= _RUN_ITEMS:
+    if len(items) <= RUN_ITEMS:
         return sum(lengths)
     total = 0
-    for _ in range(0, len(items), _RUN_ITEMS):
-        total += sum(islice(lengths, _RUN_ITEMS))
+    for _ in range(0, len(items), RUN_ITEMS):
+        total += sum(islice(lengths, RUN_ITEMS))
         require(total)
     return total
 

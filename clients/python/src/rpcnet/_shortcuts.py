@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 import msgpack  # type: ignore[import-not-found, import-untyped, unused-ignore]
 
 from ._messages import HEADER_BYTES_MAX, Packed, header_packer
-from ._meter import total_length
+from ._meter import RUN_ITEMS, charge, require, total_length
 
 C = TypeVar("C")
 
@@ -87,6 +87,23 @@ class Unchanged:
 
 def _all_are(cls: type, items: Collection[Any]) -> bool:
     return countOf(map(type, items), cls) == len(items)
+
+
+def take_tuples(columns: Sequence[Unchanged], items: Sequence[Any], encodes: bool) -> list[Any] | None:
+    """Converts a list of tuples whose parts need no conversion, by checking it column by column."""
+    size = 0
+    for start in range(0, len(items), RUN_ITEMS):
+        rows = items[start : start + RUN_ITEMS]
+        if not _all_are(tuple if encodes else list, rows) or countOf(map(len, rows), len(columns)) != len(rows):
+            return None
+        for column, parts in zip(columns, zip(*rows)):
+            if not column.covers(parts):
+                return None
+            if encodes:
+                size += len(parts) + column.size_of(parts)
+        require(size)
+    charge(size)
+    return list(map(tuple, items))
 
 
 def pack_f32_list(items: Sequence[Any]) -> Packed | None:

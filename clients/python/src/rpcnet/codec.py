@@ -275,6 +275,7 @@ def list_of(inner: Codec, length: int | None = None) -> Codec:
     if inner is F32:
         return _f32_list(length)
     unchanged = Unchanged.of(inner)
+    columns = getattr(inner, "columns", None)
     find_table = cache(lambda: _table_of(inner))
 
     def convert(value: Any, encodes: bool) -> Any:
@@ -290,6 +291,8 @@ def list_of(inner: Codec, length: int | None = None) -> Codec:
                 if size:
                     charge(size)
                 return items if type(items) is list else list(items)
+        if columns and (tuples := _shortcuts.take_tuples(columns, items, encodes)):
+            return tuples
         table = find_table() if encodes and not _json_text.IS_JSON.get() else None
         if table and (data := table.pack(items)):
             return Packed(data)
@@ -357,6 +360,8 @@ def tuple_of(*parts: Codec) -> Codec:
             charge(len(parts))
         return tuple(_items(parts, _check_sequence(value, "tuple", len(parts), parts, encodes), encodes))
 
+    if all(columns := [Unchanged.of(part) for part in parts]):
+        vars(convert)["columns"] = columns
     return convert
 
 
