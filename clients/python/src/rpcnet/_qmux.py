@@ -1,5 +1,6 @@
 """The encoding of QMux: integers, frames and transport parameters."""
 
+import struct
 from dataclasses import astuple, dataclass
 
 from ._errors import TransportCode, Violation
@@ -61,6 +62,11 @@ _LAST_QUIC_PARAMETER = 0x10
 _MAX_RECORD_SIZE = 0x0571C59429CD0845
 
 _ONE_BYTE_VARINTS = [number.to_bytes(1) for number in range(1 << 6)]
+# For the first two bits of a longer integer: its reader, its size and the mask of its value.
+_LONG_VARINTS = {
+    bits: (struct.Struct(layout).unpack_from, 1 << bits, (1 << (8 << bits) - 2) - 1)
+    for bits, layout in [(1, ">H"), (2, ">I"), (3, ">Q")]
+}
 
 
 def varints(*numbers: int) -> bytes:
@@ -88,14 +94,11 @@ def read_varint(data: Bytes, at: int) -> tuple[int, int]:
     first_byte = data[at]
     if first_byte < 1 << 6:
         return first_byte, at + 1
-    size = varint_size(first_byte)
-    end = at + size
-    if end > len(data):
-        raise Violation("truncated frame", TransportCode.ENCODING)
-    if size == 2:
-        return (first_byte & 0x3F) << 8 | data[at + 1], end
-    mask = (1 << (8 * size - 2)) - 1
-    return int.from_bytes(data[at:end]) & mask, end
+    read, size, mask = _LONG_VARINTS[first_byte >> 6]
+    try:
+        return read(data, at)[0] & mask, at + size
+    except struct.error:
+        raise Violation("truncated frame", TransportCode.ENCODING) from None
 
 
 def _read_sized(data: Bytes, at: int) -> tuple[Bytes, int]:
