@@ -15,7 +15,7 @@ from rpcnet import Pairs, Some, _json, _json_text, codec, from_json
 from rpcnet.codec import BINARY, F32, F64, I64, OPAQUE, STR, Field, list_of, map_of, option
 
 Pair = dataclasses.make_dataclass("Pair", ["a", "b"])
-SCALARS = [None, Some(None), True, 0, -1, 2**64, 2**200, enum.IntEnum("Level", "LOW").LOW, np.float32(0.1)]
+SCALARS = [None, Some(None), True, False, 0, -1, 2**64, 2**200, enum.IntEnum("Level", "LOW").LOW, np.float32(0.1)]
 SCALARS += [0.1, -0.0, 1e-40, 1e22, math.inf, math.nan, np.float64(0.5), "a", "1", "null", '"1":', "\ud800", "é\n"]
 SCALARS += [b"", b"\xca", msgpack.ExtType(1, bytes(16)), msgpack.ExtType(9, b""), msgpack.Timestamp(1), (1, 2)]
 VALUES = [*SCALARS, bytearray(b"a"), memoryview(b"abcd").cast("H"), Pairs([("a", 1), ("a", 2)]), {1: 2, "1": 3}]

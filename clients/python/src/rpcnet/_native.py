@@ -21,8 +21,10 @@ _MICROSECOND = timedelta(microseconds=1)
 _NANOS_PER_MICROSECOND = 1000
 _NANOS_PER_SECOND = 1_000_000_000
 _MICROSECOND_DIGITS = 6
+_UUID_BYTES = 16
 _NANOSECOND_DIGITS = 9
 _FRACTION = re.compile(r"\.(\d+)")
+_LONG_FRACTION = re.compile(r"\.(\d{7,})")
 _ISO_DURATION = re.compile(r"(-?)PT(?:(\d+)H)?(?:(\d+)M)?(?:(\d+)(?:\.(\d{1,9}))?S)?")
 # The limits of `rust_decimal`, which would round a number with more digits.
 _DECIMAL_SCALE_MAX = 28
@@ -73,7 +75,7 @@ def _write_time(value: datetime | time) -> str:
 
 
 def _read_time(text: str, plain: Any, precise: Any, is_aware: bool) -> Any:
-    fraction = _FRACTION.search(text)
+    fraction = _LONG_FRACTION.search(text)
     digits = fraction[1].rstrip("0") if fraction else ""
     if len(digits) <= _MICROSECOND_DIGITS:
         value = plain.fromisoformat(text)
@@ -89,6 +91,20 @@ def _aware(value: datetime) -> datetime:
     if value.utcoffset() is None:
         raise Mismatch("expected a datetime with a time zone, such as `datetime.now(UTC)`")
     return value
+
+
+def _write_datetime(value: datetime) -> str:
+    if type(value) is datetime and value.tzinfo is UTC:
+        # This equals the general form, whose offset takes longer to format than the rest.
+        return f"{value.date().isoformat()}T{value.time().isoformat('microseconds')}+00:00"
+    return _write_time(_aware(value))
+
+
+def _write_uuid(value: uuid.UUID) -> str:
+    if type(value) is not uuid.UUID:
+        return str(value)
+    digits = value.int.to_bytes(_UUID_BYTES).hex("-", 2)
+    return f"{digits[:4]}{digits[5:29]}{digits[30:34]}{digits[35:]}"
 
 
 def _write_naive(value: datetime | time) -> str:
@@ -172,13 +188,13 @@ def _write_decimal(value: decimal.Decimal) -> str:
     raise Mismatch("the number has more digits than a Rust `Decimal`: round it with `quantize`")
 
 
-UUID = Conversion(uuid.UUID, "UUID", str, uuid.UUID)
+UUID = Conversion(uuid.UUID, "UUID", _write_uuid, uuid.UUID)
 URL = Conversion((ParseResult, SplitResult), "URL", lambda value: value.geturl(), str)
 IP = Conversion((ipaddress.IPv4Address, ipaddress.IPv6Address), "IP address", str, ipaddress.ip_address)
 DATETIME = Conversion(
     datetime,
     "datetime",
-    lambda value: _write_time(_aware(value)),
+    _write_datetime,
     lambda text: _read_time(text, datetime, _Datetime, is_aware=True),
 )
 NAIVE_DATETIME = Conversion(

@@ -6,6 +6,7 @@ A shortcut returns `None` for any other value. The general code in `codec` then 
 import struct
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from operator import countOf, length_hint
 from typing import Any, TypeVar
 
@@ -48,7 +49,7 @@ class Unchanged:
         """Returns the promise of a codec, if it has one."""
         return getattr(codec, "unchanged", None)
 
-    @property
+    @cached_property
     def has_length(self) -> bool:
         """Whether the size of a value is its length."""
         return self.cls in (str, bytes)
