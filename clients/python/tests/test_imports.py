@@ -4,7 +4,7 @@ import subprocess
 import sys
 
 
-def test_package_loads_no_library_for_websockets_or_proxies():
+def test_package_loads_no_library_for_websockets_proxies_or_workers():
     program = "import sys, rpcnet; print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-c", program], text=True).split()
-    assert not {"websockets", "urllib.request"} & set(loaded)
+    assert not {"websockets", "urllib.request", "rpcnet._worker"} & set(loaded)

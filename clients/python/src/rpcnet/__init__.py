@@ -1,5 +1,7 @@
 """Calls and serves rpcnet services. `rpcnet gen python` writes the typed clients and handlers that use this package."""
 
+from typing import TYPE_CHECKING
+
 from ._batching import batched
 from ._blocking import BlockingClient, BlockingStream, BlockingStub
 from ._call import Context, Method, Schema, Service
@@ -14,7 +16,22 @@ from ._json import arguments_from_json, arguments_to_json, from_json, to_json
 from ._messages import Pairs, Some, UnknownVariant
 from ._requests import RequestStream
 from ._streaming import ResponseStream
-from ._worker import Worker
+
+if TYPE_CHECKING:
+    from ._worker import Worker
+else:
+
+    def __getattr__(name: str) -> object:
+        """Loads `Worker` at its first use, so that clients start sooner."""
+        if name != "Worker":
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        from ._worker import Worker
+
+        return Worker
+
+    def __dir__() -> list[str]:
+        return [*globals(), "Worker"]
+
 
 __all__ = ["BlockingClient", "BlockingStream", "BlockingStub", "Client", "Config", "ResponseStream", "Stub"]
 __all__ += ["Channel", "ReadTimeout", "RequestStream", "batched"]

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Hashable
 from contextlib import ExitStack
 from math import inf
-from secrets import token_bytes
+from os import urandom
 
 from ._frames import TICKET_BYTES
 from ._slots import Pool, Slot
@@ -18,7 +18,7 @@ class StreamCall:
 
     def __init__(self, pool: Pool, method_id: int, ticket: bytes, stop: Callable[[], None]) -> None:
         # A stream has the same ticket at each worker.
-        self.ticket = ticket if len(ticket) == TICKET_BYTES else token_bytes(TICKET_BYTES)
+        self.ticket = ticket if len(ticket) == TICKET_BYTES else urandom(TICKET_BYTES)
         self.is_superseded = False
         self._pool = pool
         self._key = (method_id, self.ticket)
