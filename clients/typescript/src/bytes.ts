@@ -3,7 +3,10 @@
 import { Violation } from "./errors.js";
 
 export const EMPTY: Uint8Array = new Uint8Array(0);
-export const utf8: { encode(text: string): Uint8Array } = new TextEncoder();
+export const utf8: {
+  encode(text: string): Uint8Array;
+  encodeInto(text: string, bytes: Uint8Array): { written: number };
+} = new TextEncoder();
 export const lossyUtf8: { decode(bytes?: Uint8Array): string } = new TextDecoder("utf-8", { ignoreBOM: true });
 const enum Max {
   keptBytes = 64 * 1024, // An empty queue frees a larger buffer.

@@ -8,5 +8,5 @@ export const isBytes = (value: unknown): value is Uint8Array =>
 export const isList = (value: unknown): value is ArrayLike<unknown> =>
   Array.isArray(value) || (ArrayBuffer.isView(value) && "length" in value);
 
-/** Recognizes a string without lone surrogates, whose category is `Cs`. */
-export const isText = (value: unknown): value is string => typeof value === "string" && !/\p{Cs}/u.test(value);
+/** Recognizes a string without lone surrogates. */
+export const isText = (value: unknown): value is string => typeof value === "string" && value.isWellFormed();

@@ -89,7 +89,7 @@ function inOnePass<T>(fields: Field[]): Pick<Codec<T>, "write" | "read"> {
     write(packer, value, depth) {
       checkObject(value);
       const items = steps.map(({ name }) => (value as Properties)[name]);
-      packer.mapHead(items.reduce((count: number, item) => (item === undefined ? count : count + 1), 0));
+      packer.objectHead(items);
       for (let index = 0; index < steps.length; index++) {
         const { name, codec, optional, sent } = steps[index];
         try {

@@ -78,6 +78,8 @@ const enum Max {
   fixString = 31,
   ascii = 0x7f,
   shortText = 64, // Up to this length, a loop is faster than `TextEncoder` and `TextDecoder`.
+  bytesPerCodeUnit = 3,
+  headBytes = 5,
   lists = 0xff, // In place of a list's number, it starts a new list.
   encodedNameBytes = 2 + 64,
   keptListBytes = 8 * 1024,
@@ -114,7 +116,7 @@ export class Packer {
   }
 
   #value(value: Wire, depth: number): void {
-    if (typeof value === "number") this.#number(value);
+    if (typeof value === "number") this.number(value);
     else if (typeof value === "string") this.#string(value);
     else if (typeof value === "bigint") this.#bigint(value);
     else if (typeof value === "boolean") this.#head(value ? Type.true : Type.false);
@@ -127,11 +129,16 @@ export class Packer {
     else throw new Error("a value has no form in MessagePack");
   }
 
+  /** The size of the head depends on that of the text, which is therefore encoded first, and then moved. */
   #string(text: string): void {
     if (this.shortAscii(text)) return;
-    const bytes = utf8.encode(text);
-    this.#stringHead(bytes.length);
-    this.#append(bytes);
+    const before = this.#reserve(Max.headBytes + Max.bytesPerCodeUnit * text.length);
+    const start = before + Max.headBytes;
+    const { written } = utf8.encodeInto(text, this.#bytes.subarray(start));
+    this.#length = before;
+    this.#stringHead(written);
+    if (this.#length < start) this.#bytes.copyWithin(this.#length, start, start + written);
+    this.#length += written;
   }
 
   #stringHead(size: number): void {
@@ -165,7 +172,7 @@ export class Packer {
     for (let index = 0; index < key.length; index++) bytes[start + index] = key[index];
   }
 
-  #number(value: number): void {
+  number(value: number): true {
     if (!Number.isSafeInteger(value)) this.float(value, 8);
     else if (value < -(2 ** 31) || value >= 2 ** 32) this.#bigint(BigInt(value));
     else if (value >= Type.fixMap) this.#unsigned(Type.uint8, value);
@@ -173,10 +180,11 @@ export class Packer {
     else if (value >= -(2 ** 7)) this.#head(Type.int8, 1, value);
     else if (value >= -(2 ** 15)) this.#head(Type.int16, 2, value);
     else this.#head(Type.int32, 4, value);
+    return true;
   }
 
   #bigint(value: bigint): void {
-    if (value >= -(2 ** 31) && value < 2 ** 32) return this.#number(Number(value));
+    if (value >= -(2 ** 31) && value < 2 ** 32) return void this.number(Number(value));
     if (value >= -(2 ** 63) && value < 2 ** 64) {
       this.#head(value < 0 ? Type.int64 : Type.uint64);
     } else {
@@ -204,24 +212,35 @@ export class Packer {
     for (const item of items) this.write(wire, item, depth + 1);
   }
 
-  map<T>(values: Codec<T>, entries: Map<Wire, T>, depth: number): true {
-    this.mapHead(entries.size);
+  map<K, T>(values: Codec<T>, entries: Map<K, T>, depth: number, encodeKey = (key: K) => key as Wire): true {
+    let left = entries.size;
+    this.#count(Type.fixMap, Type.map16, left);
     for (const [key, value] of entries) {
-      this.write(wire, key, depth + 1);
-      try {
-        this.write(values, value, depth + 1);
-      } catch (error) {
-        locate(error, `.${String(key)}`);
-      }
+      const encoded = encodeKey(key);
+      this.write(wire, encoded, depth + 1);
+      this.writeAt(encoded, values, value, depth + 1);
+      left--;
     }
+    if (left !== 0) throw new Error("a getter has changed a Map");
     return true;
+  }
+
+  /** Writes the value of a map. The key stays out of an error's message, because it may be secret. */
+  writeAt<T>(key: Wire, codec: Codec<T>, value: T, depth: number): void {
+    try {
+      this.write(codec, value, depth);
+    } catch (error) {
+      locate(error, `.${String(key)}`);
+    }
   }
 
   arrayHead(count: number): void {
     this.#count(Type.fixArray, Type.array16, count);
   }
 
-  mapHead(count: number): void {
+  /** Starts the map of an object with these values. It leaves out the undefined ones. */
+  objectHead(values: unknown[]): void {
+    const count = values.reduce((count: number, value) => (value === undefined ? count : count + 1), 0);
     this.#count(Type.fixMap, Type.map16, count);
   }
 
@@ -261,7 +280,7 @@ export class Packer {
     const start = this.#length;
     this.#length += size;
     if (this.#length > this.#bytes.length) {
-      const larger = new Uint8Array(2 * this.#length);
+      const larger = new Uint8Array(this.#length + this.#bytes.length);
       larger.set(this.#bytes.subarray(0, start));
       this.#bytes = larger;
       this.#view = new DataView(larger.buffer);

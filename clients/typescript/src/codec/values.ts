@@ -118,9 +118,11 @@ export const i128 = big(-(2n ** 127n), 2n ** 127n);
 export const oneOf = <const T extends number>(values: T[]): Codec<T> =>
   checked<T>(`one of ${values.join(", ")}`, (value) => values.includes(value), i32.decode);
 
+const NUMBER_KEY = "$serde_json::private::Number";
+
 /** Returns the text in the map as which Rust sends a number that a float would change, such as 19.90. */
 function numberText(wire: Wire): string | undefined {
-  const text = wire instanceof Map && wire.size === 1 && wire.get("$serde_json::private::Number");
+  const text = wire instanceof Map && wire.size === 1 && wire.get(NUMBER_KEY);
   return typeof text === "string" && Number.isFinite(parseFloat(text)) ? text : undefined;
 }
 
@@ -251,21 +253,35 @@ export const tuple = <T extends unknown[]>(...elements: { [I in keyof T]: Codec<
   sequence((index) => elements[index], elements.length);
 
 export function map<K, V>(keys: Codec<K>, values: Codec<V>): Codec<Map<K, V>> {
-  function withEncodedKeys(value: Map<K, V>): Map<Wire, V> {
+  /** Returns the function that encodes the keys of this map. Keys can only become equal if they are converted. */
+  function keyEncoder(value: Map<K, V>): (key: K) => Wire {
     if (!(value instanceof Map)) expected("a Map");
-    const entries = new Map(Array.from(value, ([key, item]): [Wire, V] => [keys.encode(key), item]));
-    return entries.size === value.size ? entries : expected("a Map without equal keys");
+    const converted = new Set<Wire>();
+    return (key) => {
+      const wire = keys.encode(key);
+      const isRepeated = wire !== key && (value.has(wire as K) || converted.size === converted.add(wire).size);
+      return isRepeated ? expected("a Map without equal keys") : wire;
+    };
   }
   return {
-    encode: (value) => new Map(Array.from(withEncodedKeys(value), ([key, item]) => [key, encodeAt(key, values, item)])),
+    encode(value) {
+      const encodeKey = keyEncoder(value);
+      const entries: Entries = new Map();
+      for (const [key, item] of value) {
+        const wire = encodeKey(key);
+        entries.set(wire, encodeAt(wire, values, item));
+      }
+      return entries;
+    },
     decode: (wire) =>
       new Map(
         Array.from(entriesOf(wire), ([key, item]) => [keys.decode(forms?.key(key, keys) ?? key), values.decode(item)]),
       ),
-    write: (packer, value, depth) => packer.map(values, withEncodedKeys(value), depth),
+    write: (packer, value, depth) => packer.map(values, value, depth, keyEncoder(value)),
     read(unpacker, depth) {
       const entries = unpacker.map(values, depth);
-      return entries && new Map(Array.from(entries, ([key, item]) => [keys.decode(key), item]));
+      if (!entries || [...entries.keys()].every((key) => keys.decode(key) === key)) return entries as Map<K, V>;
+      return new Map(Array.from(entries, ([key, item]) => [keys.decode(key), item]));
     },
   };
 }
@@ -278,35 +294,73 @@ export const lazy = <T>(create: () => Codec<T>, codec?: Codec<T>): Codec<T> => (
   read: (unpacker, depth) => (codec ??= create()).read?.(unpacker, depth),
 });
 
-/** Returns a codec for types without a description. */
-function undescribed(readFloat: (float: Float) => unknown): Codec<unknown> {
+const isPlain = (value: unknown): value is Record<string, unknown> =>
+  typeof value === "object" && value !== null && (Object.getPrototypeOf(value) ?? Object.prototype) === Object.prototype;
+
+/** Returns a codec for types without a description. A float arrives as a `Float` if `staysFloat` says so. */
+function undescribed(staysFloat: (float: number) => boolean): Codec<unknown> {
   const any: Codec<unknown> = {
     encode(value) {
       if (value === null || value === SOME_NULL || typeof value === "boolean") return value;
-      if (value instanceof Float || isBytes(value)) return value;
       if (typeof value === "string") return string.encode(value);
       if (typeof value === "bigint") return (value < 0 ? i128 : u128).encode(value);
       if (typeof value === "number") return isWhole(value) ? BigInt(value) : new Float(value);
-      if (Array.isArray(value)) return list(any).encode(value);
-      if (value instanceof Map) return map(any, any).encode(value);
-      if (!value || ![null, Object.prototype].includes(Object.getPrototypeOf(value))) expected("plain data");
-      return any.encode(new Map(Object.entries(value).filter((entry) => entry[1] !== undefined)));
+      if (value instanceof Float || isBytes(value)) return value;
+      if (Array.isArray(value)) return lists.encode(value);
+      if (value instanceof Map) return maps.encode(value);
+      if (!isPlain(value)) expected("plain data");
+      return maps.encode(new Map(Object.entries(value).filter((entry) => entry[1] !== undefined)));
     },
     decode(wire) {
-      if (wire instanceof Float) return readFloat(wire);
       if (typeof wire === "bigint" && isWhole(Number(wire))) return Number(wire);
+      if (typeof wire !== "object" || wire === null) return wire;
+      if (wire instanceof Float) return staysFloat(Number(wire)) ? wire : Number(wire);
       if (isBytes(wire)) return bytes.decode(wire);
-      if (!(wire instanceof Map)) return isList(wire) ? list(any).decode(wire) : wire;
+      if (isList(wire)) return lists.decode(wire);
       const text = numberText(wire);
-      if (text && fitsNumber(text)) return readFloat(new Float(Number(text)));
-      const entries = map(any, any).decode(wire);
+      if (text && fitsNumber(text)) return any.decode(new Float(Number(text)));
+      const entries = maps.decode(wire);
       return [...entries.keys()].every((key) => typeof key === "string") ? Object.fromEntries(entries) : entries;
     },
+    write(packer, value, depth) {
+      if (typeof value === "string") return packer.shortAscii(value);
+      if (typeof value === "number") return isWhole(value) ? packer.number(value) : packer.float(value, 8);
+      if (Array.isArray(value)) return lists.write!(packer, value, depth);
+      if (!isPlain(value)) return value instanceof Map && maps.write!(packer, value, depth);
+      const keys = Object.keys(value);
+      const items = keys.map((key) => value[key]);
+      packer.objectHead(items);
+      for (let index = 0; index < keys.length; index++) {
+        if (items[index] === undefined) continue;
+        packer.write(string, keys[index], depth + 1);
+        packer.writeAt(keys[index], any, items[index], depth + 1);
+      }
+      return true;
+    },
+    read(unpacker, depth) {
+      const float = unpacker.float();
+      if (float !== undefined) return staysFloat(float) ? undefined : float;
+      const value = unpacker.string() ?? lists.read!(unpacker, depth);
+      if (value !== undefined) return value;
+      const names = unpacker.rowHead();
+      const count = names?.length ?? unpacker.mapHead();
+      if (count === undefined) return undefined;
+      const object: Record<string, unknown> = {};
+      for (let index = 0; index < count; index++) {
+        const key = names ? names[index] : unpacker.string();
+        // A key that is repeated, or inherited like `__proto__`, is left to `decode`.
+        if (key === undefined || key in object || key === NUMBER_KEY) return undefined;
+        object[key] = unpacker.read(any, depth + 1);
+      }
+      return object;
+    },
   };
+  const lists = list(any);
+  const maps = map(any, any);
   return any;
 }
 
 /** Its values are JSON's, as far as these are exact: a whole float stays a `Float`. */
-export const opaque = undescribed((float) => (isWhole(Number(float)) ? float : Number(float)));
+export const opaque = undescribed(isWhole);
 /** Like `opaque`, but every float arrives as a number. */
-export const json = undescribed(Number);
+export const json = undescribed(() => false);
