@@ -2,12 +2,15 @@
 
 declare module "ws" {
   interface NodeWebSocket extends globalThis.WebSocket {
-    once(
-      event: "upgrade",
-      listener: (response: { socket: { on(event: "data", task: () => void): void } }) => void,
-    ): void;
+    once(event: "upgrade", listener: (response: { socket: Connection }) => void): void;
     once(event: "open" | "close", listener: () => void): void;
     once(event: "error", listener: (error: object) => void): void;
+  }
+  export interface Connection {
+    on(event: "data", task: () => void): void;
+    cork(): void;
+    uncork(): void;
+    write(data: Uint8Array | string): void;
   }
   export interface UpgradeRequest {
     onSocket?(socket?: { connecting: boolean; secureConnecting?: boolean }, error?: unknown): void;
@@ -16,7 +19,7 @@ declare module "ws" {
     end(): void;
   }
   export type FrameParts = [head: Uint8Array, payload?: Uint8Array | string];
-  type FrameOptions = { mask: boolean; generateMask?(key: Uint8Array): void };
+  type FrameOptions = { mask: boolean; readOnly?: boolean; generateMask?(key: Uint8Array): void };
   export const Sender: { frame?(data: Uint8Array | string, options: FrameOptions): FrameParts } | undefined;
   export const WebSocket: new (url: string, protocol: string, options: object) => NodeWebSocket;
 }

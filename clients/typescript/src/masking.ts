@@ -10,7 +10,7 @@ const enum Size {
   key = 4,
   probe = 128, // `ws` masks short frames by itself.
 }
-const BINARY = { fin: true, opcode: 2, mask: true };
+export const BINARY = { fin: true, opcode: 2, mask: true };
 
 let isChecked = false;
 

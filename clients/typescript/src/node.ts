@@ -7,6 +7,7 @@ import { type UpgradeRequest, WebSocket } from "ws";
 
 import { identityCheckFor, refusePkcs12 } from "./certificates.js";
 import { Client } from "./client.js";
+import { sendInPlace } from "./direct-send.js";
 import { invalid, RpcError, Violation } from "./errors.js";
 import { repairMasking } from "./masking.js";
 import { entriesOf } from "./metadata.js";
@@ -147,8 +148,11 @@ async function openSocket(url: string, options: ClientOptions, onBytes: () => vo
   });
   // The agent passes on the proxy's refusal as if it were the server's.
   socket.once("error", (error) => tunnelStatus === HttpStatus.ok || Object.assign(error, { tunnelStatus }));
-  // A listener that is added before the socket is open would take the first bytes away from it.
-  socket.once("upgrade", (response) => socket.once("open", () => response.socket.on("data", onBytes)));
+  socket.once("upgrade", (response) => {
+    sendInPlace(socket, response.socket);
+    // A listener that is added before the socket is open would take the first bytes away from it.
+    socket.once("open", () => response.socket.on("data", onBytes));
+  });
   socket.once("close", () => tunnel.abort()); // The agent itself would wait forever for a proxy that does not answer.
   return socket;
 }
