@@ -7,7 +7,7 @@ import { shareClass } from "./copies.js";
 import type { RpcError } from "./errors.js";
 import { intercept } from "./interceptors.js";
 import type { State } from "./lifecycle/states.js";
-import { decode, encodeArguments, type Method } from "./method.js";
+import { decode, type Method } from "./method.js";
 import { repeat, type Steps } from "./repeat.js";
 import { Call, Calls } from "./session/call.js";
 import { PART_BYTES_MAX, type Response } from "./session/frames.js";
@@ -198,7 +198,7 @@ export class Client {
     if (definition.requests) return this.stream(method, args, options, items).started as Promise<R>;
     const call = new Call(self.#calls, method, options);
     try {
-      const message = encodeArguments(definition.args, args);
+      const message = self.#connector.encode(method, args);
       const steps: Steps<Response, R> = {
         send: (attempt) =>
           message.length > PART_BYTES_MAX || call.waitsForMemory

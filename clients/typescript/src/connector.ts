@@ -1,6 +1,8 @@
 // Keeps a connection for a client. It drives the state machine of lifecycle/states.ts with sockets and timers.
 
 import { RpcError, withExecuted } from "./errors.js";
+import type { Message } from "./message.js";
+import { encode, type Method } from "./method.js";
 import type { Call, Calls, Waiters } from "./session/call.js";
 import type { Caller } from "./session/caller.js";
 import { Connection, NO_ANSWER } from "./session/connection.js";
@@ -107,6 +109,11 @@ export class Connector {
   get caller(): Caller | undefined {
     const current = this.#current;
     return current?.health === "alive" && !current.isOver ? current.caller : undefined;
+  }
+
+  /** Encodes the arguments of a call. Without a connection, the server's limit is unknown, so they are encoded whole. */
+  encode({ definition }: Method, args: unknown): Message {
+    return encode(definition.args, args, "no", this.caller?.peer.maxMessageSize);
   }
 
   /** Waits for a connection that accepts calls. */

@@ -8,7 +8,23 @@ const WORD_BYTES = 4;
 /** An encoded message. Its bytes never change. */
 export type Message = Uint8Array | { readonly length: number; readonly parts: Uint8Array[] };
 
+/** Stands for a message whose encoding has stopped at the receiver's limit. */
+export const OVERSIZED: Message = { length: Infinity, parts: [] };
+
 export const partsOf = (message: Message): Uint8Array[] => ("parts" in message ? message.parts : [message]);
+
+/** Returns the bytes of a message in one array. Several parts are copied to the start of `buffer`, or to a new one. */
+export function join(message: Message, buffer?: Uint8Array): Uint8Array {
+  const parts = partsOf(message);
+  if (parts.length === 1) return parts[0];
+  buffer ??= new Uint8Array(message.length);
+  let length = 0;
+  for (const part of parts) {
+    buffer.set(part, length);
+    length += part.length;
+  }
+  return buffer.subarray(0, length);
+}
 
 // The latest copy from each buffer, for as long as a call refers to it.
 const snapshots = new WeakMap<ArrayBufferLike, WeakRef<Uint8Array>>();

@@ -1,6 +1,6 @@
 // The description of a method, and the encoding of its messages.
 
-import { type Lists, pack, packShared, unpack } from "./codec/msgpack.js";
+import { type Lists, packShared, unpack } from "./codec/msgpack.js";
 import type { Mismatch } from "./codec/paths.js";
 import type { Codec } from "./codec/values.js";
 import { shareClass } from "./copies.js";
@@ -51,30 +51,18 @@ export class Method<A = unknown, R = unknown, E = unknown, Q = unknown> {
 }
 shareClass(Method, "Method");
 
-export function encode<T>(codec: Codec<T>, value: T, executed: Executed): Uint8Array {
+/** Encodes a message. The caller must compare its length with the receiver's `limit`, beyond which it is incomplete. */
+export function encode<T>(codec: Codec<T>, value: T, executed: Executed, limit?: number): Message {
   try {
-    return pack(value, codec);
+    return packShared(value, codec, limit);
   } catch (error) {
-    throw encodingError(error, executed);
+    const { path, reason = "" }: Mismatch = Object(error);
+    const argument = path && executed === "no" ? { field: path.replace(/^\./, ""), reason } : undefined;
+    throw new RpcError("serialization", executed, `cannot encode a message: ${messageOf(error)}`, undefined, argument);
   }
 }
 
-/** Encodes the arguments of a call, which may have to wait. */
-export function encodeArguments<T>(codec: Codec<T>, value: T): Message {
-  try {
-    return packShared(value, codec);
-  } catch (error) {
-    throw encodingError(error, "no");
-  }
-}
-
-function encodingError(error: unknown, executed: Executed): RpcError {
-  const { path, reason = "" }: Mismatch = Object(error);
-  const argument = path && executed === "no" ? { field: path.replace(/^\./, ""), reason } : undefined;
-  return new RpcError("serialization", executed, `cannot encode a message: ${messageOf(error)}`, undefined, argument);
-}
-
-export function decode<T>(codec: Codec<T>, message: Uint8Array, lists?: Lists): T {
+export function decode<T>(codec: Codec<T>, message: Message, lists?: Lists): T {
   try {
     return unpack(message, codec, lists);
   } catch (error) {

@@ -43,7 +43,7 @@ export class Requests {
         if (done || stream.end) return;
         this.#next = undefined;
         this.hasStarted = true;
-        const message = encode(this.#codec, value, "no");
+        const message = encode(this.#codec, value, "no", caller.peer.maxMessageSize);
         if (message.length > caller.peer.maxMessageSize) throw tooLarge(caller.peer.maxMessageSize, "no");
         caller.credits.announce(stream, message.length);
         const flushing = writer.put(message);

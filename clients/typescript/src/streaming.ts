@@ -5,8 +5,8 @@ import { cancelled, RpcError, withExecuted } from "./errors.js";
 import { intercept } from "./interceptors.js";
 import { Backoff, jitter } from "./lifecycle/backoff.js";
 import { resumesAfter, RESUMPTION_PAUSE_MAX, RESUMPTION_PAUSE_MIN } from "./lifecycle/retries.js";
-import type { Message } from "./message.js";
-import { decode, encode, encodeArguments } from "./method.js";
+import { join, type Message, OVERSIZED } from "./message.js";
+import { decode } from "./method.js";
 import { repeat, type Steps } from "./repeat.js";
 import { Requests } from "./requests.js";
 import { type Attempt, Call } from "./session/call.js";
@@ -87,9 +87,9 @@ export class StreamingCall<T> implements ResponseStream<T> {
   async #start(args: unknown, requests: unknown): Promise<unknown> {
     const { definition } = this.#call.method;
     if (definition.requests) this.#requests = new Requests(definition.requests, requests);
-    const whole = definition.resume && encode(definition.args, args, "no");
-    if (whole) this.#args = decode(definition.args, whole); // The caller may change its own object.
-    const message = whole ?? encodeArguments(definition.args, args);
+    const message = this.#connector.encode(this.#call.method, args);
+    // The caller may change its own object.
+    if (definition.resume && message !== OVERSIZED) this.#args = decode(definition.args, join(message));
     const value = await this.#open(args, message);
     if (!definition.streamsResponses) this.#end();
     return value;
@@ -212,7 +212,7 @@ export class StreamingCall<T> implements ResponseStream<T> {
       if (this.#isReturned) this.#call.abort(RETURNED);
       try {
         await this.#pause(this.#backoff.next() * jitter());
-        await this.#open(this.#args, encode(previous.method.definition.args, this.#args, "no"));
+        await this.#open(this.#args, this.#connector.encode(previous.method, this.#args));
         this.#startedAt = performance.now();
         if (this.#exchange) this.resumptions++;
         return;

@@ -1,9 +1,9 @@
 // Writes and reads MessagePack. Codecs do so directly, or through wire values, which keep the distinctions that
 // JavaScript's values lose.
 
-import { ByteQueue, utf8 } from "../bytes.js";
+import { ByteQueue, EMPTY, utf8 } from "../bytes.js";
 import { shareClass } from "../copies.js";
-import { type Message, SHARED_BYTES_MIN, snapshot } from "../message.js";
+import { join, type Message, OVERSIZED, SHARED_BYTES_MIN, snapshot } from "../message.js";
 import { locate } from "./paths.js";
 import type { Codec } from "./values.js";
 
@@ -83,6 +83,7 @@ const enum Max {
   lists = 0xff, // In place of a list's number, it starts a new list.
   encodedNameBytes = 2 + 64,
   keptListBytes = 8 * 1024,
+  spareBytes = 4 * 1024 * 1024,
 }
 const enum Min {
   fixInteger = -32,
@@ -90,6 +91,7 @@ const enum Min {
 }
 const LIST_START = [Type.row, Max.lists];
 const START_OVER = new Error(); // It never leaves `Unpacker`.
+const NO_ROOM = new Error(); // It never leaves `Packer`.
 
 /** Bytes that belong at an offset of the written ones. */
 type Gap = [offset: number, bytes: Uint8Array];
@@ -99,19 +101,43 @@ export class Packer {
   #bytes = new Uint8Array(Min.bufferBytes);
   #view = new DataView(this.#bytes.buffer);
   #length = 0;
-  #gaps?: Gap[];
+  #room = 0; // The limit of the message, without the bytes of its gaps.
+  #gaps: Gap[] = [];
 
-  /** Returns bytes that the next call overwrites. With `gaps`, it adds large arrays of bytes to them instead. */
-  pack(value: unknown, codec: Codec<unknown>, gaps?: Gap[]): Uint8Array {
+  pack(value: unknown, codec: Codec<unknown>, limit: number): Message {
     this.#length = 0;
-    this.#gaps = gaps;
-    this.write(codec, value, 0);
-    return this.#bytes.subarray(0, this.#length);
+    this.#room = limit;
+    try {
+      this.write(codec, value, 0);
+      const outline = messages.push(this.#bytes.subarray(0, this.#length)).take();
+      if (this.#gaps.length === 0) return outline;
+      const parts = [];
+      let { length } = outline;
+      let start = 0;
+      for (const [offset, bytes] of this.#gaps) {
+        parts.push(outline.subarray(start, offset), bytes);
+        length += bytes.length;
+        start = offset;
+      }
+      return { length, parts: [...parts, outline.subarray(start)] };
+    } catch (error) {
+      if (error === NO_ROOM) return OVERSIZED;
+      throw error;
+    } finally {
+      this.#gaps = []; // An idle packer must not keep the bytes.
+      idlePackers.push(this);
+    }
+  }
+
+  /** Stops the encoding if the message has no room for `size` further bytes. */
+  #need(size: number): void {
+    if (this.#length + size > this.#room) throw NO_ROOM;
   }
 
   /** Writes a value directly if its codec can, and otherwise as a wire value. */
   write<T>(codec: Codec<T>, value: T, depth: number): void {
     if (depth > Max.depth) throw tooDeep();
+    this.#need(1);
     if (!codec.write?.(this, value, depth)) this.#value(codec.encode(value), depth);
   }
 
@@ -149,6 +175,7 @@ export class Packer {
   /** Writes a text if it is short and ASCII, and returns whether it did. */
   shortAscii(text: string): boolean {
     const size = text.length;
+    this.#need(size); // This precedes the check of a text, which reads all of it.
     if (size > Max.shortText) return false;
     const before = this.#length;
     this.#stringHead(size);
@@ -245,15 +272,23 @@ export class Packer {
   }
 
   #count(fixType: number, type16: number, count: number): void {
+    this.#need(count);
     if (count <= Max.fixItems) this.#head(fixType + count);
     else if (count < 2 ** 16) this.#head(type16, 2, count);
     else this.#head(type16 + 1, 4, count);
   }
 
   #binary(bytes: Uint8Array): void {
-    this.#unsigned(Type.binary8, bytes.length);
-    if (this.#gaps && bytes.length >= SHARED_BYTES_MIN) this.#gaps.push([this.#length, snapshot(bytes)]);
-    else this.#append(bytes);
+    const size = bytes.length;
+    this.#need(size);
+    this.#unsigned(Type.binary8, size);
+    if (size < SHARED_BYTES_MIN) {
+      const start = this.#reserve(size);
+      this.#bytes.set(bytes, start);
+    } else {
+      this.#room -= size;
+      this.#gaps.push([this.#length, snapshot(bytes)]);
+    }
   }
 
   /** Writes a number with `type8`, or with the types for 16 and 32 bits that follow it. */
@@ -268,11 +303,6 @@ export class Packer {
     const start = this.#reserve(1 + size);
     this.#bytes[start] = type;
     for (let index = 0; index < size; index++) this.#bytes[start + size - index] = value >> (8 * index);
-  }
-
-  #append(bytes: Uint8Array): void {
-    const start = this.#reserve(bytes.length);
-    this.#bytes.set(bytes, start);
   }
 
   /** Makes room, which may replace the buffer. Returns its position. */
@@ -293,6 +323,7 @@ export class Packer {
 export class Unpacker {
   readonly #bytes: Uint8Array;
   readonly #lists: Lists;
+  #view?: DataView;
   #position = 0;
   #wasted = 0; // The bytes that codecs have read directly before they gave up.
 
@@ -353,8 +384,8 @@ export class Unpacker {
   // The methods for one kind of value return `undefined`, and read nothing, if another kind comes next.
 
   float(): number | undefined {
-    if (this.#skipType(Type.float64)) return this.#scalar(8).getFloat64(0);
-    if (this.#skipType(Type.float32)) return this.#scalar(4).getFloat32(0);
+    if (this.#skipType(Type.float64)) return this.#scalars.getFloat64(this.#advance(8));
+    if (this.#skipType(Type.float32)) return this.#scalars.getFloat32(this.#advance(4));
   }
 
   string(): string | undefined {
@@ -364,6 +395,14 @@ export class Unpacker {
     if (size === undefined) return undefined;
     const start = this.#advance(size);
     return this.#shortAscii(start, size) ?? strictUtf8.decode(this.#bytes.subarray(start, this.#position));
+  }
+
+  /** Returns a copy. */
+  binary(): Uint8Array | undefined {
+    const type = this.#bytes[this.#position];
+    if (!(type >= Type.binary8 && type <= Type.binary32)) return undefined;
+    this.#position++;
+    return new Uint8Array(this.#take(this.#inFamily(type, Type.binary8)));
   }
 
   arrayHead(): number | undefined {
@@ -377,6 +416,14 @@ export class Unpacker {
   /** Returns the names of the values that follow. */
   rowHead(): string[] | undefined {
     if (this.#skipType(Type.row)) return this.#lists.names[this.#unsigned(1)] ?? invalidList();
+  }
+
+  /** Returns the first value of a map or a row if it is a text, and reads nothing. */
+  peekTag(): string | undefined {
+    const start = this.#position;
+    const tag = this.rowHead()?.length || (this.mapHead() && this.string()) ? this.string() : undefined;
+    this.#position = start;
+    return tag;
   }
 
   /** Reads a map or a row. */
@@ -438,35 +485,31 @@ export class Unpacker {
         return false;
       case Type.true:
         return true;
-      case Type.binary8:
-      case Type.binary16:
-      case Type.binary32:
-        return this.#take(this.#inFamily(type, Type.binary8));
       case Type.extension8:
       case Type.extension16:
       case Type.extension32:
         return this.#extension(this.#inFamily(type, Type.extension8));
       case Type.float32:
-        return new Float32(this.#scalar(4).getFloat32(0));
+        return new Float32(this.#scalars.getFloat32(this.#advance(4)));
       case Type.float64:
-        return new Float(this.#scalar(8).getFloat64(0));
+        return new Float(this.#scalars.getFloat64(this.#advance(8)));
       case Type.uint8:
       case Type.uint16:
       case Type.uint32:
         return this.#inFamily(type, Type.uint8);
       case Type.uint64:
-        return this.#scalar(8).getBigUint64(0);
+        return this.#scalars.getBigUint64(this.#advance(8));
       case Type.int8:
-        return this.#scalar(1).getInt8(0);
+        return this.#scalars.getInt8(this.#advance(1));
       case Type.int16:
-        return this.#scalar(2).getInt16(0);
+        return this.#scalars.getInt16(this.#advance(2));
       case Type.int32:
-        return this.#scalar(4).getInt32(0);
+        return this.#scalars.getInt32(this.#advance(4));
       case Type.int64:
-        return this.#scalar(8).getBigInt64(0);
+        return this.#scalars.getBigInt64(this.#advance(8));
       default:
         this.#position--;
-        return this.string() ?? this.#array(depth) ?? this.map(wire, depth)!; // There is no other type.
+        return this.string() ?? this.binary() ?? this.#array(depth) ?? this.map(wire, depth)!; // There is no other type.
     }
   }
 
@@ -503,11 +546,9 @@ export class Unpacker {
     return value;
   }
 
-  /** Returns a view that starts with the next bytes. It is shared, because creating one is slow. */
-  #scalar(size: number): DataView {
-    const start = this.#advance(size);
-    for (let index = 0; index < size; index++) scalar.setUint8(index, this.#bytes[start + index]);
-    return scalar;
+  /** The view of the message. Creating it is slow, so messages without such numbers have none. */
+  get #scalars(): DataView {
+    return (this.#view ??= new DataView(this.#bytes.buffer, this.#bytes.byteOffset));
   }
 
   #take(size: number): Uint8Array {
@@ -525,9 +566,9 @@ export class Unpacker {
 }
 
 const tooDeep = () => new Error(`values nest more than ${Max.depth} levels deep`);
-const scalar = new DataView(new ArrayBuffer(8));
 const codesBySize = Array.from({ length: Max.shortText + 1 }, (): number[] => []); // Reused for all short texts.
 const messages = new ByteQueue(); // Small messages share buffers, because each allocation is slow.
+let spare = EMPTY; // The buffer in which the parts of a message are joined. No value refers to it.
 const idlePackers: Packer[] = []; // A getter of a value may make a call, which needs a packer of its own.
 
 /** The codec of wire values themselves. */
@@ -537,29 +578,19 @@ function invalidList(): never {
   throw new Error("a row has no valid list of names");
 }
 
-export function pack<T = Wire>(value: T, codec = wire as Codec<T>, gaps?: Gap[]): Uint8Array {
-  const packer = idlePackers.pop() ?? new Packer();
-  const message = messages.push(packer.pack(value, codec, gaps)).take();
-  idlePackers.push(packer);
-  return message;
-}
+/**
+ * Returns a message that shares its large arrays of bytes with other messages. Stops soon after `limit` bytes, so the
+ * result may still exceed it.
+ */
+export const packShared = <T>(value: T, codec: Codec<T>, limit = Infinity): Message =>
+  (idlePackers.pop() ?? new Packer()).pack(value, codec, limit);
 
-/** Like `pack`, but the message shares its large arrays of bytes with other messages. */
-export function packShared<T>(value: T, codec: Codec<T>): Message {
-  const gaps: Gap[] = [];
-  const outline = pack(value, codec, gaps);
-  if (gaps.length === 0) return outline;
-  const parts = [];
-  let { length } = outline;
-  let start = 0;
-  // An idle packer must not keep the bytes.
-  for (const [offset, bytes] of gaps.splice(0)) {
-    parts.push(outline.subarray(start, offset), bytes);
-    length += bytes.length;
-    start = offset;
-  }
-  return { length, parts: [...parts, outline.subarray(start)] };
-}
+export const pack = <T = Wire>(value: T, codec = wire as Codec<T>): Uint8Array => join(packShared(value, codec));
 
-export const unpack = <T = Wire>(bytes: Uint8Array, codec = wire as Codec<T>, lists = new Lists()): T =>
-  new Unpacker(bytes, lists).unpack(codec);
+export function unpack<T = Wire>(message: Message, codec = wire as Codec<T>, lists = new Lists()): T {
+  const buffer = "parts" in message && message.length > spare.length ? new Uint8Array(message.length) : spare;
+  spare = EMPTY;
+  const value = new Unpacker(join(message, buffer), lists).unpack(codec);
+  if (buffer.length <= Max.spareBytes) spare = buffer;
+  return value;
+}

@@ -11,12 +11,16 @@ export interface Conversion<T> extends Codec<T> {
 export const accepting = <N, P>(native: Conversion<N>, plain: Codec<P>): Codec<P> => ({
   encode: (value) => (native.has(value) ? native.encode(value) : plain.encode(value)),
   decode: plain.decode,
+  read: plain.read,
+  write: (packer, value, depth) =>
+    native.has(value) ? native.write?.(packer, value, depth) : plain.write?.(packer, value, depth),
 });
 
 /** Returns a codec that receives native values, and also sends those of `plain`. */
 export const receiving = <N, P>(native: Conversion<N>, plain: Codec<P>): Codec<N> => ({
-  encode: (value) => (native.has(value) ? native.encode(value) : plain.encode(value as unknown as P)),
+  ...(accepting(native, plain) as Codec<unknown>),
   decode: native.decode,
+  read: native.read,
 });
 
 /** Platforms escape some characters differently than Rust, so a URL that was received is sent on with its own text. */
@@ -46,5 +50,6 @@ export function set<T>(item: Codec<T>): Conversion<Set<T>> {
     has: (value) => value instanceof Set,
     encode: (value) => items.encode([...value]),
     decode: (wire) => new Set(items.decode(wire)),
+    write: (packer, value, depth) => items.write!(packer, [...value], depth),
   };
 }

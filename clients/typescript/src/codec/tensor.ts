@@ -1,7 +1,7 @@
 // The entry point `rpcnet/tensor`, which only modules with a tensor import.
 // Converts between typed arrays and Rust's `Tensor<T>`, without converting single elements.
 
-import { hasType } from "../guards.js";
+import { hasType, isBytes } from "../guards.js";
 import { forms } from "./forms.js";
 import type { Wire } from "./msgpack.js";
 import { type BigIntArray, bytes, type Codec, entriesOf, expected, list, type NumberArray, u64 } from "./values.js";
@@ -69,7 +69,8 @@ export function tensor<D extends keyof Arrays>(dtype: D): Codec<Tensor<Arrays[D]
       if (entries.get("dtype") !== dtype) expected(`a tensor of ${dtype}`);
       const lengths = list(u64).decode(entries.get("shape") ?? null);
       const shape = lengths.map(Number);
-      const copy = bytes.decode(entries.get("data") ?? null); // Within the message, the data is not aligned.
+      const data = entries.get("data") ?? null;
+      const copy = isBytes(data) && data.length === data.buffer.byteLength ? data : bytes.decode(data);
       checkShape(shape, copy.length / size);
       taken?.add("dtype").add("shape").add("data");
       return { shape, data: new Class(swappedIfBigEndian(copy, size).buffer as ArrayBuffer) };

@@ -2,6 +2,7 @@
 
 import { hasType, isBytes, isList, isText } from "../guards.js";
 import { forms } from "./forms.js";
+import type { Member } from "./index.js";
 import { Float, Float32, SOME_NULL, strictUtf8 } from "./msgpack.js";
 import type { Entries, Packer, Unpacker, Wire } from "./msgpack.js";
 import { encodeAt, locate } from "./paths.js";
@@ -40,6 +41,8 @@ export interface Codec<T> {
   read?(unpacker: Unpacker, depth: number): T | undefined;
   /** Is set for named fields, but not for a reference to a struct. @internal */
   isStruct?: boolean;
+  /** Returns the fields of a struct, also through a reference. @internal */
+  fields?(): Member[] | undefined;
 }
 
 /** Throws the error for a value that does not fit its type. It leaves out the value, which may be secret. */
@@ -165,7 +168,8 @@ export const bytes: Codec<Bytes> = {
       ? value
       : expected("a Uint8Array: for a Blob or File, use new Uint8Array(await file.arrayBuffer())");
   },
-  decode: (wire) => new Uint8Array(isBytes(wire) ? wire : list(u8).decode(wire)), // Frees the record.
+  decode: (wire) => new Uint8Array(isBytes(wire) ? wire : list(u8).decode(wire)),
+  read: (unpacker) => unpacker.binary(),
 };
 /** The codec of `Bytes` and other buffers. Unlike for a `Vec<u8>`, Rust also reads a string as one. */
 export const buffer: Codec<Bytes> = {
@@ -292,10 +296,13 @@ export const lazy = <T>(create: () => Codec<T>, codec?: Codec<T>): Codec<T> => (
   decode: (wire, taken) => (codec ??= create()).decode(wire, taken),
   write: (packer, value, depth) => (codec ??= create()).write?.(packer, value, depth),
   read: (unpacker, depth) => (codec ??= create()).read?.(unpacker, depth),
+  fields: () => (codec ??= create()).fields?.(),
 });
 
 const isPlain = (value: unknown): value is Record<string, unknown> =>
-  typeof value === "object" && value !== null && (Object.getPrototypeOf(value) ?? Object.prototype) === Object.prototype;
+  typeof value === "object" &&
+  value !== null &&
+  (Object.getPrototypeOf(value) ?? Object.prototype) === Object.prototype;
 
 /** Returns a codec for types without a description. A float arrives as a `Float` if `staysFloat` says so. */
 function undescribed(staysFloat: (float: number) => boolean): Codec<unknown> {
@@ -340,7 +347,7 @@ function undescribed(staysFloat: (float: number) => boolean): Codec<unknown> {
     read(unpacker, depth) {
       const float = unpacker.float();
       if (float !== undefined) return staysFloat(float) ? undefined : float;
-      const value = unpacker.string() ?? lists.read!(unpacker, depth);
+      const value = unpacker.string() ?? unpacker.binary() ?? lists.read!(unpacker, depth);
       if (value !== undefined) return value;
       const names = unpacker.rowHead();
       const count = names?.length ?? unpacker.mapHead();

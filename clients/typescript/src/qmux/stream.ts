@@ -2,7 +2,8 @@
 
 import { ByteQueue } from "../bytes.js";
 import { RpcError } from "../errors.js";
-import { SHARED_BYTES_MIN } from "../message.js";
+import { join, type Message, partsOf } from "../message.js";
+import { PartQueue } from "../parts.js";
 import { ErrorCode, TransportViolation } from "./wire.js";
 
 export const STREAM_WINDOW = 1024 * 1024;
@@ -52,15 +53,13 @@ export class Window {
 export class Stream {
   onAlternative?: () => void; // Called while a draining peer waits for the stream. Set if its call can be resumed.
   onEnd?: () => void; // Called when the peer ends, resets or stops the stream, and when the connection ends.
-  readonly incoming = new ByteQueue();
+  readonly incoming = new PartQueue();
   readonly window = new Window(STREAM_WINDOW, ErrorCode.flowControl);
   hasEnded = false; // Whether the peer has finished or reset its direction.
   error?: RpcError; // Why no more data arrives, unless the peer has finished.
   isClosed = false;
   isStopSent = false;
-  #parts: Uint8Array[] = []; // The unsent data before `#tail`, which is not copied.
-  #partBytes = 0;
-  readonly #tail = new ByteQueue();
+  readonly #outgoing = new PartQueue();
   sent = 0; // The number of bytes that the socket has taken.
   limit = 0; // The offset up to which the peer has raised its window.
   credit = Infinity; // The offset up to which the call's receiver permits data, in addition to `limit`.
@@ -97,45 +96,36 @@ export class Stream {
   }
 
   /** Removes bytes from `incoming`, so that the peer may send more. */
-  read(size: number): Uint8Array {
+  take(size: number): Message {
     this.window.released += size;
     if (this.window.isDue) this.#schedule(this);
     return this.incoming.take(size);
   }
 
+  /** Like `take`, but returns one array. */
+  read(size: number): Uint8Array {
+    return join(this.take(size));
+  }
+
   /** Returns the queue to which data is appended. The data is discarded if this direction has ended. */
   write(): ByteQueue {
     this.#schedule(this);
-    return this.end ? new ByteQueue() : this.#tail;
+    return this.end ? new ByteQueue() : this.#outgoing.tail;
   }
 
   /** Writes bytes that never change. Many of them are copied only when they are sent. */
-  append(bytes: Uint8Array): void {
-    const tail = this.write();
-    if (bytes.length < SHARED_BYTES_MIN) {
-      tail.push(bytes);
-    } else if (!this.end) {
-      this.#partBytes += tail.length + bytes.length;
-      this.#parts.push(tail.take(), bytes);
-    }
+  append(message: Message): void {
+    this.#schedule(this);
+    if (!this.end) this.#outgoing.push(message);
   }
 
   get unsent(): number {
-    return this.#partBytes + this.#tail.length;
+    return this.#outgoing.length;
   }
 
   /** Moves `size` unsent bytes to `out`. */
   moveTo(out: ByteQueue, size: number): void {
-    while (size > 0 && this.#partBytes > 0) {
-      const first = this.#parts[0];
-      const moved = Math.min(first.length, size);
-      out.push(first.subarray(0, moved));
-      if (moved < first.length) this.#parts[0] = first.subarray(moved);
-      else this.#parts.shift();
-      this.#partBytes -= moved;
-      size -= moved;
-    }
-    out.push(this.#tail.take(size));
+    for (const part of partsOf(this.#outgoing.take(size))) out.push(part);
   }
 
   /** The offset at which the next write starts. */
@@ -169,9 +159,7 @@ export class Stream {
   /** Aborts this direction, and discards the unsent data. */
   reset(): void {
     if (!this.isEndSent) this.end = End.reset;
-    this.#parts = [];
-    this.#partBytes = 0;
-    this.#tail.take();
+    this.#outgoing.take();
     this.#schedule(this);
     this.notify();
   }

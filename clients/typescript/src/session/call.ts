@@ -4,6 +4,7 @@ import { lossyUtf8 } from "../bytes.js";
 import { cancelled, CLASSES, invalid, RpcError, withExecuted } from "../errors.js";
 import type { Outcome, OutgoingCall } from "../interceptors.js";
 import { Attempts } from "../lifecycle/retries.js";
+import { join, type Message } from "../message.js";
 import { decodeMetadata, encodeMetadata } from "../metadata.js";
 import { decode, type Method } from "../method.js";
 import type { CallOptions, ClientOptions } from "../settings.js";
@@ -268,10 +269,10 @@ export class Call extends Interruptible {
   }
 
   /** Returns the message of a successful response, and throws the error of any other. */
-  check({ status, fields, message }: Response): Uint8Array {
+  check({ status, fields, message }: Response): Message {
     this.receive(fields);
     if (status === Status.ok) return message;
-    if (status !== Status.application) throw statusError(status, lossyUtf8.decode(message), fields.forwarded);
+    if (status !== Status.application) throw statusError(status, lossyUtf8.decode(join(message)), fields.forwarded);
     throw this.method.error(decode(this.method.definition.error, message), CLASSES[(fields.errorClass ?? 0) - 1]);
   }
 

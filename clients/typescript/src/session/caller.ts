@@ -3,7 +3,7 @@
 import { EMPTY, type Reader } from "../bytes.js";
 import { Lists } from "../codec/msgpack.js";
 import { RpcError, tooLarge, Violation, withExecuted } from "../errors.js";
-import { type Message, partsOf } from "../message.js";
+import type { Message } from "../message.js";
 import type { Stream } from "../qmux/stream.js";
 import { StreamType } from "../qmux/wire.js";
 import type { Attempt, Head } from "./call.js";
@@ -251,5 +251,5 @@ function putRequest(
   const wantsRows = caller.peer.features & Feature.rows && call.method.definition.schema;
   out.uint(fields[0] | (wantsRows ? ROWS_FLAG : 0), 1);
   if (fields.length > 1) out.push(fields.subarray(1));
-  for (const part of partsOf(message)) stream.append(part);
+  stream.append(message);
 }

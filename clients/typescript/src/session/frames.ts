@@ -2,8 +2,9 @@
 
 import { ByteQueue, EMPTY, lossyUtf8, Reader, utf8 } from "../bytes.js";
 import { RpcError, tooLarge, Violation } from "../errors.js";
-import { type Message, partsOf } from "../message.js";
+import { join, type Message, partsOf } from "../message.js";
 import type { Pacer } from "../pacer.js";
+import { PartQueue } from "../parts.js";
 import type { Stream } from "../qmux/stream.js";
 
 export const enum StreamKind {
@@ -95,7 +96,8 @@ export const ROWS_FLAG = 1 << 1;
 export const NOBODY = "";
 export const NO_FIELDS = Uint8Array.of(0);
 
-export type Frame = { type: number; payload: Reader };
+/** The parts of a message have only a `body`, which is not joined. `payload` reads the body of other frames. */
+export type Frame = { type: number; body: Message; payload: Reader };
 /** The result of a connection's login. `user` is `NOBODY` if there is none. */
 export type Login = { isRefused: boolean; user: string };
 /** The hello of a peer, with the fingerprint of each service that it lists. */
@@ -115,17 +117,19 @@ export type Fields = {
   forwarded: number;
   isUnsupported: boolean;
 };
-export type Response = { id: number; status: number; fields: Fields; message: Uint8Array };
+export type Response = { id: number; status: number; fields: Fields; message: Message };
 
 function pollFrame(stream: Stream, isLane: boolean): Frame | undefined {
   const { incoming } = stream;
   if (incoming.length < 4) return undefined;
   const type = incoming.peek(0);
   const size = incoming.peek(1) | (incoming.peek(2) << 8) | (incoming.peek(3) << 16);
-  const mayContainMessage = isLane || type === FrameKind.fragment || type === FrameKind.message;
-  if (size > (mayContainMessage ? Max.payloadBytes : Max.headBytes)) throw new Violation("a frame is too long");
+  const isPart = type === FrameKind.fragment || type === FrameKind.message;
+  if (size > (isLane || isPart ? Max.payloadBytes : Max.headBytes)) throw new Violation("a frame is too long");
   if (incoming.length < 4 + size) return undefined;
-  return { type, payload: new Reader(stream.read(4 + size).subarray(4)) };
+  stream.take(4);
+  const body = stream.take(size);
+  return { type, body, payload: new Reader(isPart ? EMPTY : join(body)) };
 }
 
 /** Waits for more data. Throws if the stream has ended. */
@@ -169,12 +173,13 @@ export async function readKind(stream: Stream): Promise<number> {
 }
 
 /** Reads a message of up to `limit` bytes, whose first frame may have been read. */
-export async function readMessage(stream: Stream, limit: number, frame?: Frame): Promise<Uint8Array> {
-  for (const parts = new ByteQueue(); ; frame = undefined) {
-    const { type, payload } = frame ?? (await nextFrame(stream, FrameKind.fragment, FrameKind.message));
-    if (parts.length + payload.left > limit) throw tooLarge(limit, "yes");
-    if (type === FrameKind.message) return parts.length > 0 ? parts.push(payload.bytes).take() : payload.bytes;
-    parts.push(payload.bytes);
+export async function readMessage(stream: Stream, limit: number, frame?: Frame): Promise<Message> {
+  for (let parts: PartQueue | undefined; ; frame = undefined) {
+    const { type, body } = frame ?? (await nextFrame(stream, FrameKind.fragment, FrameKind.message));
+    if ((parts?.length ?? 0) + body.length > limit) throw tooLarge(limit, "yes");
+    if (type === FrameKind.message && !parts) return body;
+    (parts ??= new PartQueue()).push(body);
+    if (type === FrameKind.message) return parts.take();
   }
 }
 

@@ -2,6 +2,7 @@
 
 import { EMPTY, type Reader, utf8 } from "../bytes.js";
 import { Violation } from "../errors.js";
+import type { Message } from "../message.js";
 import { decodeMetadata, encodeMetadata, type Metadata, type MetadataInit } from "../metadata.js";
 import type { Method } from "../method.js";
 import { DELAY_MAX } from "../timers.js";
@@ -43,14 +44,14 @@ export class Invocation implements Context {
   readonly creditField?: Uint8Array; // The first limit for the responses.
   hasReplied = false;
   runsToEnd = false; // Set when the handler of a `no_cancel` method starts.
-  readonly #send: (status: number, fields: Uint8Array, message: Uint8Array) => void;
+  readonly #send: (status: number, fields: Uint8Array, message: Message) => void;
   readonly #deadline?: number;
   readonly #timer?: ReturnType<typeof setTimeout>;
   readonly #controller = new AbortController();
   readonly signal = this.#controller.signal;
   #responseMetadata = EMPTY;
 
-  constructor(head: Reader, send: (status: number, fields: Uint8Array, message: Uint8Array) => void) {
+  constructor(head: Reader, send: (status: number, fields: Uint8Array, message: Message) => void) {
     this.id = head.uint(4);
     const timeLeft = head.uint(4);
     this.methodId = readId(head);
@@ -84,7 +85,7 @@ export class Invocation implements Context {
   }
 
   /** Sends the reply, unless there was one. Text is a description for people. */
-  reply(status: number, message: Uint8Array | string = EMPTY, errorClass?: number): void {
+  reply(status: number, message: Message | string = EMPTY, errorClass?: number): void {
     if (this.hasReplied) return;
     this.hasReplied = true;
     clearTimeout(this.#timer);

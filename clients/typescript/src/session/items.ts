@@ -1,5 +1,6 @@
 // Sends the items of a stream whose source may compute without ever letting the event loop run.
 
+import type { Message } from "../message.js";
 import type { Stream } from "../qmux/stream.js";
 import type { Platform } from "../settings.js";
 import { putMessage } from "./frames.js";
@@ -21,7 +22,7 @@ export class ItemWriter {
   }
 
   /** Writes an item. Returns a promise if the source must wait for room, or for a turn of the event loop. */
-  put(message: Uint8Array): Promise<void> | undefined {
+  put(message: Message): Promise<void> | undefined {
     putMessage(this.#stream, message);
     if (this.#stream.isFull || performance.now() >= this.#flushAt) return this.#flush(message.length > Max.smallBytes);
   }

@@ -1,7 +1,9 @@
 // The serving half of a connection on which both ends make calls.
 
 import { EMPTY, Reader } from "../bytes.js";
+import type { Codec } from "../codec/values.js";
 import { CLASSES, messageOf, RpcError, Violation } from "../errors.js";
+import { join, type Message } from "../message.js";
 import { decode, encode, type Method } from "../method.js";
 import { End, type Stream } from "../qmux/stream.js";
 import { StreamType } from "../qmux/wire.js";
@@ -156,7 +158,7 @@ export class Server {
   }
 
   /** Runs the handler, and replies. `stream` is the stream of a streaming call. */
-  async #run(call: Invocation, message: Uint8Array, stream?: Stream): Promise<void> {
+  async #run(call: Invocation, message: Message, stream?: Stream): Promise<void> {
     const { routes, maxMessageSize, onHandlerError } = this.#connection.settings;
     const shape = stream ? "streaming" : "unary";
     const route = routes?.get(call.methodId);
@@ -177,14 +179,14 @@ export class Server {
       call.runsToEnd = noCancel;
       const result = await route.handle(decoded, call, this.#requests(method, stream));
       if (stream && streamsResponses) await this.#sendItems(call, method, stream, result);
-      else call.reply(Status.ok, this.#limited(call, encode(method.definition.response, result, "yes")));
+      else call.reply(Status.ok, this.#encode(call, method.definition.response, result));
     };
     this.#running[shape]++;
     try {
       await respond(decode(args, message)).catch((error) => {
         if (!method.isError(error)) throw error;
         const errorClass = error.errorClass && CLASSES.indexOf(error.errorClass) + 1;
-        call.reply(Status.application, this.#limited(call, encode(errors, error.value, "yes")), errorClass);
+        call.reply(Status.application, this.#encode(call, errors, error.value), errorClass);
       });
     } catch (error) {
       if (hasStarted && (noCancel || !call.hasReplied)) queueMicrotask(() => onHandlerError(error, name));
@@ -193,8 +195,9 @@ export class Server {
     this.#running[shape]--;
   }
 
-  /** Fails the call if a message is too large for the peer. */
-  #limited(call: Invocation, message: Uint8Array): Uint8Array {
+  /** Encodes a message, and fails the call if it is too large for the peer. */
+  #encode(call: Invocation, codec: Codec<unknown>, value: unknown): Message {
+    const message = encode(codec, value, "yes", this.#responseBytesMax);
     if (message.length > (this.#responseBytesMax ?? 0)) call.abort(Failed.size);
     return message;
   }
@@ -236,7 +239,9 @@ export class Server {
       while (!stream.end) {
         const { done, value } = await iterator.next();
         if (done) return call.reply(Status.ok);
-        const flushing = writer.put(this.#limited(call, encode(definition.response, value, "yes")));
+        const message = this.#encode(call, definition.response, value);
+        if (call.hasReplied) break;
+        const flushing = writer.put(message);
         if (flushing) await flushing;
       }
       // Nobody reads the remaining items of a `no_cancel` handler.
@@ -256,15 +261,15 @@ function putGoAway(control: Stream, timeLeft: number): void {
   putFrame(control, FrameKind.goAway, 4).uint(timeLeft, 4);
 }
 
-function putResponse(stream: Stream, id: number, status: number, fields: Uint8Array, message: Uint8Array): void {
+function putResponse(stream: Stream, id: number, status: number, fields: Uint8Array, message: Message): void {
   putFrame(stream, FrameKind.response, 5 + fields.length + message.length)
     .uint(id, 4)
     .uint(status, 1)
     .push(fields)
-    .push(message);
+    .push(join(message));
 }
 
-function replyOn(stream: Stream, id: number, status: number, fields: Uint8Array, message: Uint8Array): void {
+function replyOn(stream: Stream, id: number, status: number, fields: Uint8Array, message: Message): void {
   putResponse(stream, id, status, fields, EMPTY);
   putMessage(stream, message);
   stream.finish();

@@ -37,7 +37,7 @@ export function closeDetail(code: number, reason: string): string {
 }
 
 export interface SocketEvents {
-  /** Returns the next record to send, which is empty if there is nothing. */
+  /** Returns the next record to send, which is empty if there is nothing. The socket may overwrite it. */
   nextRecord(): Uint8Array;
   /** A record has arrived. An empty one stands for a part of a record. */
   onRecord(record: Uint8Array): void;
@@ -74,7 +74,8 @@ export class Socket {
 
   #attach(socket: WebSocket): void {
     this.#socket = socket;
-    socket.binaryType = "arraybuffer";
+    // The `Buffer`s of `ws` need no copy.
+    if ((socket.binaryType as string) !== "nodebuffer") socket.binaryType = "arraybuffer";
     socket.onopen = () => {
       this.#state = State.open;
       this.#flush();
@@ -127,10 +128,11 @@ export class Socket {
     }
   };
 
-  #receive(data: ArrayBuffer | string): void {
+  #receive(data: ArrayBuffer | Uint8Array | string): void {
     if (this.#pollTimer !== undefined) this.flushSoon(); // The timer may be late, unlike the answers to pings.
-    if (typeof data !== "string") this.#events.onRecord(new Uint8Array(data));
-    else this.#events.close(new Violation("it sent text"));
+    if (typeof data === "string") this.#events.close(new Violation("it sent text"));
+    else if ("buffer" in data) this.#events.onRecord(new Uint8Array(data.buffer, data.byteOffset, data.length));
+    else this.#events.onRecord(new Uint8Array(data));
   }
 
   /** Explains the failure of the socket. Only Node reports a `cause`. */
