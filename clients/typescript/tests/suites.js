@@ -9,6 +9,7 @@ import * as computed from "./computed.js";
 import * as conformance from "./conformance.js";
 import * as credit from "./credit.js";
 import * as damagedInput from "./damaged-input.js";
+import * as directCodecs from "./direct-codecs.js";
 import * as directors from "./directors.js";
 import * as faults from "./faults.js";
 import * as flow from "./flow.js";
@@ -25,6 +26,7 @@ import * as patterns from "./patterns.js";
 import * as plain from "./plain.js";
 import * as qmux from "./qmux.js";
 import * as query from "./query.js";
+import * as sizeLimits from "./size-limits.js";
 import { closeAll, equal, platform } from "./support.js";
 import * as unusedCredit from "./unused-credit.js";
 import * as values from "./values.js";
@@ -43,6 +45,8 @@ export async function runSuites(settings) {
     qmux,
     msgpack,
     onePass,
+    directCodecs,
+    sizeLimits,
     query,
     conformance,
     patterns,

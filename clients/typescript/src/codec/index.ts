@@ -3,7 +3,7 @@
 import { isList } from "../guards.js";
 import { type Entries, pack, type Wire } from "./msgpack.js";
 import { encodeAt, locate } from "./paths.js";
-import { attempt, type Codec, entriesOf, expected, reading, unit, within } from "./values.js";
+import { attempt, type Codec, entriesOf, expected, reading, string, unit, within } from "./values.js";
 
 export * from "./native.js";
 export * from "./times.js";
@@ -142,6 +142,7 @@ function byPosition(fields: Field[], wire: Wire): Entries {
 /** Returns the codec of a struct. Flattened fields must be the last ones, and a map the last of these. */
 export const struct = <T>(fields: Field[], unknown?: "denied" | "arguments"): Codec<T> => ({
   isStruct: true,
+  fields: () => fields,
   encode(value) {
     const entries: Entries = new Map();
     checkObject(value);
@@ -236,7 +237,32 @@ export function external<T>(variants: Member[], acceptsOther?: boolean): Codec<T
 /** Returns the codec of an enum with `#[serde(tag)]`, whose variants are structs, or with a `content` as well. */
 export function withTag<T>([tag, content]: string[], variants: Member[], acceptsOther?: boolean): Codec<T> {
   const [byTag, byName] = finders(variants, acceptsOther);
+  const names = new Map<unknown, Member>(variants.map((variant) => [variant.writtenAs ?? variant.name, variant]));
+  const structs = new Map<Member, Partial<Codec<T>>>();
+  /** Treats a variant as a struct whose first field is the tag, if it can be written and read in one pass. */
+  function asStruct(variant: Member): Partial<Codec<T>> {
+    if (!structs.has(variant)) {
+      const { name, codec } = variant;
+      const first: Field = { name: tag, codec: { ...string, read: (unpacker) => (unpacker.string(), name) } };
+      const fields = codec ? content === undefined && (codec.fields?.() as Field[] | undefined) : [];
+      const fits = fields && [first, ...fields].every(isOrdinary) && !fields.some((field) => hasKey(field, tag));
+      structs.set(variant, fits ? inOnePass([first, ...fields]) : {});
+    }
+    return structs.get(variant)!;
+  }
   return {
+    write(packer, value, depth) {
+      const variant = byTag(get(value, tag));
+      if (!variant.codec || content === undefined) return asStruct(variant).write?.(packer, value, depth);
+      packer.objectHead([tag, content]);
+      for (const text of [tag, variant.name, content]) packer.write(string, text, depth + 1);
+      packer.writeAt(content, variant.codec, get(value, content), depth + 1);
+      return true;
+    },
+    read(unpacker, depth) {
+      const variant = names.get(unpacker.peekTag());
+      return variant && asStruct(variant).read?.(unpacker, depth);
+    },
     encode(value) {
       const { name, codec } = byTag(get(value, tag));
       const entries: Entries = new Map([[tag, name]]);
