@@ -8,7 +8,7 @@ import { pack, unpack } from "msgpackr";
 import { type Bytes, createClient } from "rpcnet";
 
 import * as convert from "./conversions.js";
-import { EchoClient, type File as EchoFile, type Record as EchoRecord } from "./echo-api.js";
+import { EchoClient, type File as EchoFile, type Record_ as EchoRecord } from "./echo-api.js";
 import { type Action, ExtraClient } from "./extra-api.js";
 import { GrpcClient } from "./grpc.js";
 

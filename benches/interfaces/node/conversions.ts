@@ -19,7 +19,7 @@ const mapValues = <A, B>(object: Record<string, A>, convert: (value: A) => B): R
   Object.fromEntries(Object.entries(object).map(([key, value]) => [key, convert(value)]));
 
 /** A record with its time as a `Date`. */
-export type Dated = Omit<echo.Record, "created"> & { created: Date };
+export type Dated = Omit<echo.Record_, "created"> & { created: Date };
 
 interface RecordMessage extends Omit<Dated, "plan" | "created" | "tags" | "logins"> {
   plan: number;
