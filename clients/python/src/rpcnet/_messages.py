@@ -156,13 +156,13 @@ class Unpacker(msgpack.Unpacker):  # type: ignore[misc, unused-ignore]
             max_buffer_size=len(message), strict_map_key=False, object_pairs_hook=to_map, ext_hook=_unpack_extension
         )
         self.feed(message)
-        self._message = message
+        self.message = message
 
     def take_packed(self) -> bytes:
         """Skips the next value, and returns its bytes."""
         start = self.tell()
         self.skip()
-        return self._message[start : self.tell()]
+        return self.message[start : self.tell()]
 
 
 def packed_entries(message: bytes) -> dict[str, Packed]:

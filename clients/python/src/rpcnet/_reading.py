@@ -26,6 +26,9 @@ class Unusual(Exception):
     """The data may be valid, but does not have the form that a reader expects."""
 
 
+_READER_FAILURES = Unusual, msgpack.UnpackException, ValueError, TypeError, IndexError, OverflowError, RecursionError
+
+
 def with_reader(codec: C, create: Callable[[], Read | None]) -> C:
     """Gives a codec a reader, which is created at its first use."""
     vars(codec)["reader"] = cache(create)
@@ -51,7 +54,7 @@ def decode(codec: Codec, message: bytes, reader_owner: object) -> Any:
             value = read(unpacker)
             if unpacker.tell() == len(message):
                 return value
-        except (Unusual, msgpack.UnpackException, ValueError, TypeError, OverflowError, RecursionError):
+        except _READER_FAILURES:
             pass
     return codec(unpack(message), False)
 

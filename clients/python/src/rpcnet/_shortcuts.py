@@ -8,6 +8,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from operator import countOf, length_hint
+from types import FunctionType
 from typing import Any, TypeVar
 
 import msgpack  # type: ignore[import-not-found, import-untyped, unused-ignore]
@@ -29,6 +30,12 @@ _HUGE_NEGATIVE = 0xFF
 def resolve(codec: Any) -> Any:
     """Returns the codec that a lazy one stands for."""
     return resolve(codec.described()) if hasattr(codec, "described") else codec
+
+
+def function_of(codec: Any) -> Any:
+    """Returns the form of a codec that is fastest to call. Python calls a method faster than an instance."""
+    codec = resolve(codec)
+    return codec if isinstance(codec, FunctionType) else codec.__call__
 
 
 @dataclass(frozen=True)

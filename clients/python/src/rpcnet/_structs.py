@@ -12,7 +12,7 @@ from typing import Any
 from ._messages import Codec, header_packer, locate, pack, step_to, to_map
 from ._meter import charge
 from ._reading import Read, Unusual, own_reader
-from ._shortcuts import Unchanged, resolve
+from ._shortcuts import Unchanged, function_of
 
 
 @dataclass(frozen=True)
@@ -56,6 +56,15 @@ class Compiled:
     @cached_property
     def encode(self) -> Callable[[Any], Any]:
         """Converts an instance to a `dict`, or returns `None` if it is unusual."""
+        return self.compile("value", [*self._to_data(), "return data"])
+
+    def encoder_within(self, result: str, step: str) -> Callable[[Any], Any]:
+        """Compiles a form of `encode` that returns an expression around `data`, and adds `step` to an error's path."""
+        handler = ["except ValueError as error:", f"    raise locate(error, {step!r}) from None"]
+        return self.compile("value", [*_under("try:", self._to_data()), *handler, f"return {result}"])
+
+    def _to_data(self) -> list[str]:
+        """Returns the lines that convert `value` to `data`."""
         lines = [*self.take_attributes(permits_absent=True), "size = 0", "data = {}"]
         for index, entry in self.entries:
             steps = _with_path(entry, _conversion(index, entry, encodes=True))
@@ -64,7 +73,7 @@ class Compiled:
                 steps = _under(f"if field{index} is not None:", [*steps, f"size += {entry_bytes(entry.sent_key)}"])
             lines += steps
         required = sum(entry_bytes(entry.sent_key) for _, entry in self.entries if not entry.may_be_absent)
-        return self.compile("value", [*lines, f"charge(size + {required})", "return data"])
+        return [*lines, f"charge(size + {required})"]
 
     @cached_property
     def decode(self) -> Callable[[Any], Any]:
@@ -83,22 +92,18 @@ class Compiled:
                 conversions += steps
         return self.compile("value", [*lines, *conversions, f"return {self.instance()}"])
 
-    def reader(self) -> Read:
+    def reader(self, has_header: bool = True) -> Read:
         """Compiles a reader that expects the keys in their order, and compares them without decoding them."""
-        lines = [
+        header = [
             "count = unpacker.read_map_header()",
             f"if count != {len(self.entries)}: return general(read_map(unpacker, count), False)",
         ]
-        readers = {}
+        lines = header if has_header else []
+        readers: dict[str, Read] = {}
         for index, entry in self.entries:
             key = pack(entry.received_key)
             lines.append(f"if unpacker.read_bytes({len(key)}) != {key!r}: raise Unusual")
-            if read := own_reader(entry.codec):
-                readers[f"read{index}"] = read
-                lines.append(f"field{index} = read{index}(unpacker)")
-            else:
-                lines.append(f"field{index} = unpacker.unpack()")
-                lines += _conversion(index, entry, encodes=False)
+            lines += _read_field(index, entry, readers)
         return self.compile("unpacker", [*lines, f"return {self.instance()}"], read_map=_read_map, **readers)
 
     def take_attributes(self, permits_absent: bool = False) -> list[str]:
@@ -122,11 +127,37 @@ class Compiled:
     def compile(self, parameters: str, lines: list[str], **names: Any) -> Callable[..., Any]:
         """Returns a function with these lines, which can also use `names`."""
         names |= {"locate": locate, "Unusual": Unusual, "cls": self._cls, "general": self._general, "charge": charge}
-        names |= {f"codec{index}": resolve(entry.codec) for index, entry in self.entries}
+        names |= {f"codec{index}": function_of(entry.codec) for index, entry in self.entries}
         source = "\n    ".join([f"def convert({parameters}):", *lines])
         exec(compile(source, f"<rpcnet codec of {self._cls.__name__}>", "exec"), names)  # noqa: S102
         function: Callable[..., Any] = names["convert"]
         return function
+
+
+class Newtype(Compiled):
+    """The functions of a class whose only field, `value`, is its whole form on the wire."""
+
+    def __init__(self, cls: type, inner: Codec, general: Codec) -> None:
+        entry = Entry("value", "", "", inner, is_f32=False, omits_none=False, is_optional=False)
+        super().__init__(cls, [entry], general)
+        self.inner = inner
+
+    def _to_data(self) -> list[str]:
+        conversion = _conversion(*self.entries[0], encodes=True)
+        return ["field0 = value.value", "size = 0", *conversion, "if size: charge(size)", "data = field0"]
+
+    def reader(self, has_header: bool = True) -> Read:
+        readers: dict[str, Read] = {}
+        lines = _read_field(*self.entries[0], readers)
+        return self.compile("unpacker", [*lines, "return cls(field0)"], **readers)
+
+
+def _read_field(index: int, entry: Entry, readers: dict[str, Read]) -> list[str]:
+    """Returns the lines that read the value of a field, and adds the reader that they call to `readers`."""
+    if read := own_reader(entry.codec):
+        readers[f"read{index}"] = read
+        return [f"field{index} = read{index}(unpacker)"]
+    return [f"field{index} = unpacker.unpack()", *_conversion(index, entry, encodes=False)]
 
 
 def _conversion(index: int, entry: Entry, encodes: bool) -> list[str]:

@@ -6,7 +6,7 @@ from contextlib import suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, replace
 from enum import Enum
-from functools import cache
+from functools import cache, cached_property
 from itertools import repeat
 from typing import TYPE_CHECKING, Any
 
@@ -14,7 +14,8 @@ from . import _arrays, _classes, _json_text, _messages, _native, _numbers, _read
 from ._messages import Invalid, Packed, Pairs, Some, UnknownVariant, locate, pack, step_to, to_map, unpack
 from ._meter import charge, charge_opaque, require
 from ._shortcuts import DOUBLE, F32_MARKER, PACKED_F32_BYTES, SINGLE, Unchanged
-from ._structs import Compiled, Entry, can_compile, entry_bytes
+from ._structs import Compiled, Entry, Newtype, can_compile, entry_bytes
+from ._variants import Encode, Tagging, refused_classes
 
 if TYPE_CHECKING:
     from ._tables import Table
@@ -216,9 +217,12 @@ def lazy(describe: Callable[[], Codec]) -> Codec:
 
 def wrapped(cls: type, inner: Codec) -> Codec:
     """A class whose only field is `value`."""
-    return lambda item, encodes: (
-        inner(_check(item, cls, cls.__name__).value, True) if encodes else cls(inner(item, False))
-    )
+
+    def convert(item: Any, encodes: bool) -> Any:
+        return inner(_check(item, cls, cls.__name__).value, True) if encodes else cls(inner(item, False))
+
+    vars(convert)["newtype"] = Newtype(cls, inner, convert)
+    return convert
 
 
 def option(inner: Codec) -> Codec:
@@ -256,8 +260,12 @@ def _items(codecs: Iterable[Codec], items: Iterable[Any], encodes: bool) -> list
         for codec, item in zip(codecs, items):
             converted.append(codec(item, encodes))
     except ValueError as error:
-        raise locate(error, f"[{len(converted)}]", f"{len(converted)}: ") from None
+        raise _locate_item(error, len(converted)) from None
     return converted
+
+
+def _locate_item(error: ValueError, index: int) -> ValueError:
+    return locate(error, f"[{index}]", f"{index}: ")
 
 
 def _check_sequence(value: Any, what: str, length: int | None, codecs: Iterable[Codec], encodes: bool) -> Any:
@@ -277,6 +285,7 @@ def list_of(inner: Codec, length: int | None = None) -> Codec:
     unchanged = Unchanged.of(inner)
     columns = getattr(inner, "columns", None)
     find_table = cache(lambda: _table_of(inner))
+    find_item = cache(lambda: _shortcuts.resolve(inner))
 
     def convert(value: Any, encodes: bool) -> Any:
         is_usual = type(value) is list and length is None
@@ -296,7 +305,10 @@ def list_of(inner: Codec, length: int | None = None) -> Codec:
         table = find_table() if encodes and not _json_text.IS_JSON.get() else None
         if table and (data := table.pack(items)):
             return Packed(data)
-        return _items(repeat(inner), items, encodes)
+        item = find_item()
+        if encodes and type(item) is Tagged:
+            return item.encode_items(items)
+        return _items(repeat(item), items, encodes)
 
     def create_reader() -> _reading.Read | None:
         read = _reading.list_reader(inner, length)
@@ -630,6 +642,11 @@ class Variant:
     codec: Codec | None = None
     written_as: str | None = None
 
+    @cached_property
+    def refused_classes(self) -> frozenset[type]:
+        """Classes of data that an untagged enum need not try, because an error costs more than a conversion."""
+        return refused_classes(self.codec)
+
     def decode(self, data: Any) -> Any:
         if self.codec:
             return self.codec(data, False)
@@ -650,22 +667,44 @@ class Tagged:
         members = {id(v): v for v in variants if is_named and isinstance(v.python, Enum) and not v.codec}
         self._names = {id(v.python): v.name for v in members.values()}
         self._members = {name: v.python for name, v in self._by_name.items() if id(v) in members}
+        # The shortcut of each class with data, from its first use on.
+        self._encoders: dict[type, Encode | None] = {}
+        self._tagging = None if isinstance(self, Untagged) else Tagging(tag, content)
+        codecs = {name: variant.codec for name, variant in self._by_name.items() if variant.codec}
+        if codecs and (tagging := self._tagging):
+            _reading.with_reader(self, lambda: tagging.reader(codecs, self.__call__))
 
     def __call__(self, value: Any, encodes: bool) -> Any:
         if not encodes:
             member = self._members.get(value) if type(value) is str else None
             return self._decode(value) if member is None else member
+        if (encode := self._encoders.get(type(value))) and (data := encode(value)):
+            return data
         if name := self._names.get(id(value)):
             return name
         if self._is_open and isinstance(value, UnknownVariant) and value.name not in self._by_name:
             return self._encode(Variant(value.name, None), None)
         if not (variant := self._by_python.get(value if isinstance(value, Enum) else type(value))):
             raise Mismatch(f"expected a variant of the enum, got {type(value).__name__}")
+        if self._tagging and type(value) is variant.python and variant.python not in self._encoders:
+            self._encoders[variant.python] = self._tagging.encoder(variant.name, variant.codec, self._step_to(variant))
         try:
             data = variant.codec(value, True) if variant.codec else None
         except ValueError as error:
             raise locate(error, self._step_to(variant)) from None
         return self._encode(variant, data)
+
+    def encode_items(self, items: Iterable[Any]) -> list[Any]:
+        """Converts the items of a list, with one Python call less for each."""
+        converted: list[Any] = []
+        find = self._encoders.get
+        convert = self.__call__
+        try:
+            for item in items:
+                converted.append(((encode := find(type(item))) and encode(item)) or convert(item, True))
+        except ValueError as error:
+            raise _locate_item(error, len(converted)) from None
+        return converted
 
     def _step_to(self, variant: Variant) -> str:
         """Returns the part of a path that leads to the data of a variant."""
@@ -711,11 +750,15 @@ class Tagged:
 class Untagged(Tagged):
     """An enum whose value is the first variant that fits the data."""
 
+    @cached_property
+    def _earlier(self) -> dict[Any, Sequence[Variant]]:
+        return {variant.python: self._variants[:index] for index, variant in enumerate(self._variants)}
+
     def _step_to(self, variant: Variant) -> str:
         return ""
 
     def _encode(self, variant: Variant, data: Any) -> Any:
-        earlier = self._variants[: self._variants.index(variant)]
+        earlier = self._earlier[variant.python]
         if earlier and (first := self._fitting(earlier, unpack(pack(data)), _RUST)):
             raise Mismatch(f"the receiver would read this `{variant.name}` as `{type(first[0]).__name__}`")
         return data
@@ -734,6 +777,8 @@ class Untagged(Tagged):
         values, token = [], _READING.set(reading)
         try:
             for variant in variants:
+                if type(data) in variant.refused_classes:
+                    continue
                 # Unlike a struct, a variant with named fields does not accept a list.
                 if isinstance(data, _SEQUENCES) and hasattr(variant.codec, "classes"):
                     continue
