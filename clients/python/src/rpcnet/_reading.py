@@ -20,6 +20,7 @@ Read = Callable[[Any], Any]
 _MESSAGE_BYTES_MIN = 128
 _LONG_LIST_MARKER = b"\xdd"
 _LONG_LIST_COUNT_BYTES = 4
+_COUNT_BYTES = {0xDC: 2, _LONG_LIST_MARKER[0]: _LONG_LIST_COUNT_BYTES}
 
 
 class Unusual(Exception):
@@ -64,6 +65,13 @@ def _read_count(unpacker: Any, length: int | None) -> int:
     if length is not None and count != length:
         raise Unusual
     return count
+
+
+def peek_long_count(unpacker: Any) -> int:
+    """Returns the length of the next value if it is a list with a header of several bytes, and otherwise 0."""
+    start = unpacker.tell() + 1
+    size = _COUNT_BYTES.get(unpacker.message[start - 1])
+    return int.from_bytes(unpacker.message[start : start + size]) if size else 0
 
 
 def list_reader(inner: Codec, length: int | None) -> Read | None:

@@ -4,6 +4,7 @@ A shortcut returns `None` for any other value. The general code in `codec` then 
 """
 
 import struct
+from array import array
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -25,6 +26,8 @@ DOUBLE = struct.Struct(">d")
 # Infinity starts with one of these bytes, as do NaN and the largest finite numbers.
 _HUGE_POSITIVE = 0x7F
 _HUGE_NEGATIVE = 0xFF
+# These arrays check their range three times as fast as `min` and `max`. Those of other codes gain little.
+_ARRAY_CODES = {(0, (1 << 8 * array(code).itemsize) - 1): code for code in "IL"}
 
 
 def resolve(codec: Any) -> Any:
@@ -76,7 +79,7 @@ class Unchanged:
             items = [item for item in items if item is not None]
         if not _all_are(self.cls, items):
             return False
-        return not (self.limits and items) or (self.limits[0] <= min(items) and max(items) <= self.limits[1])
+        return not (self.limits and items) or _are_within(self.limits, items)
 
     def size_source(self, variable: str) -> str:
         """Returns the source of the bytes to charge for a value that passes `condition`."""
@@ -95,6 +98,16 @@ class Unchanged:
 
 def _all_are(cls: type, items: Collection[Any]) -> bool:
     return countOf(map(type, items), cls) == len(items)
+
+
+def _are_within(limits: tuple[int, int], integers: Collection[int]) -> bool:
+    if type(integers) is list and (code := _ARRAY_CODES.get(limits)):
+        try:
+            array(code, integers)
+        except OverflowError:
+            return False
+        return True
+    return limits[0] <= min(integers) and max(integers) <= limits[1]
 
 
 def take_tuples(columns: Sequence[Unchanged], items: Sequence[Any], encodes: bool) -> list[Any] | None:

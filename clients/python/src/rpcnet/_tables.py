@@ -1,5 +1,7 @@
 """Converts a list of structs whose fields are all scalars with msgspec, in half the time that msgpack needs.
 
+Long lists of integers also gain, because msgspec checks their range as it reads them.
+
 msgspec cannot do the rest: it lacks integers of 128 bits, and accepts duplicate keys. No other module imports it.
 """
 
@@ -73,10 +75,30 @@ class Table:
         return read
 
 
+class Column:
+    """Converts a list of integers. Raises `ValueError` if they can have more than 64 bits."""
+
+    def __init__(self, unchanged: Unchanged) -> None:
+        item = _scalar_type(unchanged)
+        self._decode = msgspec.msgpack.Decoder(list[item]).decode  # type: ignore[valid-type]
+
+    def pack(self, values: Sequence[Any]) -> bytes:
+        """Returns the MessagePack of a list whose items have been checked."""
+        return msgspec.msgpack.encode(values)
+
+    def unpack(self, data: bytes) -> Any:
+        """Returns the items, or `None` if one does not fit."""
+        try:
+            return self._decode(data)
+        except msgspec.DecodeError:
+            return None
+
+
 def _column_type(entry: Entry) -> Any:
-    if entry.is_f32:
-        return float
-    unchanged = Unchanged.of(entry.codec)
+    return float if entry.is_f32 else _scalar_type(Unchanged.of(entry.codec))
+
+
+def _scalar_type(unchanged: Unchanged | None) -> Any:
     if not unchanged:
         raise ValueError("the field is not a scalar")
     column: Any = unchanged.cls

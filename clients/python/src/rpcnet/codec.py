@@ -18,7 +18,7 @@ from ._structs import Compiled, Entry, Newtype, can_compile, entry_bytes
 from ._variants import Encode, Tagging, refused_classes
 
 if TYPE_CHECKING:
-    from ._tables import Table
+    from ._tables import Column, Table
 
 Codec = _messages.Codec
 Mismatch = _messages.Mismatch
@@ -145,6 +145,8 @@ I8, I16, I32, I64, I128 = (_integer(-(1 << bits), (1 << bits) - 1) for bits in (
 F32: Codec = _f32
 F64: Codec = Unchanged(float).mark(_f64)
 _SEQUENCES = (list, tuple, bytes)
+# A shorter list of integers does not justify the import of msgspec.
+_COLUMN_ITEMS_MIN = 1024
 _BYTE_MAX = 255
 _BYTES = Unchanged(int, (0, _BYTE_MAX))
 
@@ -299,6 +301,9 @@ def list_of(inner: Codec, length: int | None = None) -> Codec:
             if unchanged.covers(items):
                 if size:
                     charge(size)
+                is_long = encodes and len(items) >= _COLUMN_ITEMS_MIN and type(items) is list
+                if is_long and not _json_text.IS_JSON.get() and (column := _column_of(unchanged)):
+                    return Packed(column.pack(items))
                 return items if type(items) is list else list(items)
         if columns and (tuples := _shortcuts.take_tuples(columns, items, encodes)):
             return tuples
@@ -315,7 +320,33 @@ def list_of(inner: Codec, length: int | None = None) -> Codec:
         table = find_table()
         return table.reader(otherwise=read) if read and table and length is None else read
 
-    return convert if unchanged else _reading.with_reader(convert, create_reader)
+    if not unchanged:
+        return _reading.with_reader(convert, create_reader)
+    if unchanged.limits and length is None:
+        return _reading.with_reader(convert, lambda: _column_reader(unchanged, convert))
+    return convert
+
+
+@cache
+def _column_of(item: Unchanged) -> "Column | None":
+    """Returns the shortcut for a long list of integers, if they suit it and msgspec exists on this platform."""
+    if item.limits:
+        with suppress(ImportError, ValueError):
+            from ._tables import Column
+
+            return Column(item)
+    return None
+
+
+def _column_reader(item: Unchanged, general: Codec) -> _reading.Read:
+    def read(unpacker: Any) -> Any:
+        is_long = _reading.peek_long_count(unpacker) >= _COLUMN_ITEMS_MIN
+        if not (is_long and (column := _column_of(item))):
+            return general(unpacker.unpack(), False)
+        data = unpacker.take_packed()
+        return column.unpack(data) or general(unpack(data), False)
+
+    return read
 
 
 def _table_of(item: Codec) -> "Table | None":
