@@ -3,7 +3,7 @@
 A reader handles only the form that Rust writes. If it gives up, the codec gets the unpacked message, and decides.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import cache
 from typing import Any, TypeVar
 
@@ -18,6 +18,8 @@ Read = Callable[[Any], Any]
 
 # For a shorter message, creating an unpacker costs more than it saves.
 _MESSAGE_BYTES_MIN = 128
+# An unpacker copies the message, which above this size costs more than a flat reader saves.
+_FLAT_BYTES_MAX = 64 << 10
 _LONG_LIST_MARKER = b"\xdd"
 _LONG_LIST_COUNT_BYTES = 4
 _COUNT_BYTES = {0xDC: 2, _LONG_LIST_MARKER[0]: _LONG_LIST_COUNT_BYTES}
@@ -47,9 +49,20 @@ def reader_of(codec: Codec) -> Read:
     return own_reader(codec) or (lambda unpacker: codec(unpacker.unpack(), False))
 
 
+def composed(read: Read, parts: Iterable[Read]) -> Read:
+    """Records the readers that a reader of fields calls. It is flat if none of them reads a list or an enum."""
+    vars(read)["is_flat"] = all(map(_is_flat, parts))
+    return read
+
+
+def _is_flat(read: Read) -> bool:
+    return getattr(read, "is_flat", False)
+
+
 def decode(codec: Codec, message: bytes, reader_owner: object) -> Any:
     """Returns the value of a message. All errors come from the codec."""
-    if len(message) >= _MESSAGE_BYTES_MIN and (read := own_reader(reader_owner)):
+    read = own_reader(reader_owner) if len(message) >= _MESSAGE_BYTES_MIN else None
+    if read and (len(message) <= _FLAT_BYTES_MAX or not _is_flat(read)):
         unpacker = Unpacker(message)
         try:
             value = read(unpacker)
@@ -117,4 +130,4 @@ def arguments_reader(arguments: list[tuple[str, Codec]]) -> Read | None:
             values.append(read_value(unpacker))
         return values
 
-    return read
+    return composed(read, filter(None, (own_reader(codec) for _, codec in arguments)))

@@ -11,7 +11,7 @@ from typing import Any
 
 from ._messages import Codec, header_packer, locate, pack, step_to, to_map
 from ._meter import charge
-from ._reading import Read, Unusual, own_reader
+from ._reading import Read, Unusual, composed, own_reader
 from ._shortcuts import Unchanged, function_of
 
 
@@ -104,7 +104,8 @@ class Compiled:
             key = pack(entry.received_key)
             lines.append(f"if unpacker.read_bytes({len(key)}) != {key!r}: raise Unusual")
             lines += _read_field(index, entry, readers)
-        return self.compile("unpacker", [*lines, f"return {self.instance()}"], read_map=_read_map, **readers)
+        read = self.compile("unpacker", [*lines, f"return {self.instance()}"], read_map=_read_map, **readers)
+        return composed(read, readers.values())
 
     def take_attributes(self, permits_absent: bool = False) -> list[str]:
         """Returns the lines that read the fields of `value`, or give up if one is not sent and must be."""
