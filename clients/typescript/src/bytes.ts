@@ -12,7 +12,7 @@ const enum Max {
   keptBytes = 64 * 1024, // An empty queue frees a larger buffer.
 }
 
-/** A queue of bytes. It never overwrites bytes, so the views that it returns stay valid. */
+/** A queue of bytes. Only `reuse` lets it overwrite bytes, so the views that it returns stay valid. */
 export class ByteQueue {
   length = 0;
   #bytes = EMPTY;
@@ -35,8 +35,8 @@ export class ByteQueue {
     for (const value of values) {
       const order = value < 2 ** 6 ? 0 : value < 2 ** 14 ? 1 : value < 2 ** 30 ? 2 : 3;
       const end = this.#grow(1 << order);
-      this.#bytes[end] = order << 6;
-      for (let at = end + (1 << order) - 1, rest = value; rest >= 1; at--, rest /= 256) this.#bytes[at] |= rest % 256;
+      for (let at = end + (1 << order) - 1, rest = value; at >= end; at--, rest /= 256) this.#bytes[at] = rest % 256;
+      this.#bytes[end] |= order << 6;
     }
     return this;
   }
@@ -51,7 +51,12 @@ export class ByteQueue {
     return taken;
   }
 
-  /** Appends zeros, and returns their position. */
+  /** Lets an empty queue overwrite the bytes that it has returned. */
+  reuse(): void {
+    if (this.length === 0) this.#start = 0;
+  }
+
+  /** Appends `size` bytes that the caller must set, and returns their position. */
   #grow(size: number): number {
     if (this.#start + this.length + size > this.#bytes.length) {
       const doubled = Math.min(2 * this.#bytes.length, Max.keptBytes);

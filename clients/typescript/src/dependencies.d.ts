@@ -8,13 +8,12 @@ declare module "ws" {
   }
   export interface Connection {
     on(event: "data", task: () => void): void;
-    cork(): void;
-    uncork(): void;
-    write(data: Uint8Array | string): void;
+    push(data: Uint8Array): void;
+    write(data: Uint8Array, onWritten?: () => void): void;
   }
   export interface UpgradeRequest {
     onSocket?(socket?: { connecting: boolean; secureConnecting?: boolean }, error?: unknown): void;
-    once(event: "socket", listener: (socket: { unref?(): void }) => void): void;
+    once(event: "socket", listener: (socket: Connection & { unref?(): void }) => void): void;
     once(event: "proxyConnect", listener: (response: { statusCode: number }) => void): void;
     end(): void;
   }
@@ -25,6 +24,9 @@ declare module "ws" {
 }
 declare module "https-proxy-agent" {
   export const HttpsProxyAgent: new (url: string, options: { signal: AbortSignal }) => object;
+}
+declare module "node:buffer" {
+  export const Buffer: { allocUnsafeSlow(size: number): Uint8Array; from(bytes: Uint8Array): Uint8Array };
 }
 declare module "node:crypto" {
   export function randomFillSync(bytes: Uint8Array): Uint8Array;

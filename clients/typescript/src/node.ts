@@ -3,12 +3,13 @@
 import { HttpsProxyAgent } from "https-proxy-agent";
 import { nextTick } from "node:process";
 import { setImmediate } from "node:timers";
-import { type UpgradeRequest, WebSocket } from "ws";
+import { type Connection, type UpgradeRequest, WebSocket } from "ws";
 
 import { identityCheckFor, refusePkcs12 } from "./certificates.js";
 import { Client } from "./client.js";
-import { sendInPlace } from "./direct-send.js";
+import { sendDirectly } from "./direct-send.js";
 import { invalid, RpcError, Violation } from "./errors.js";
+import { FrameReader } from "./frame-reader.js";
 import { repairMasking } from "./masking.js";
 import { entriesOf } from "./metadata.js";
 import { proxyFor } from "./proxy.js";
@@ -130,6 +131,16 @@ async function openSocket(url: string, options: ClientOptions, onBytes: () => vo
   const tunnel = new AbortController();
   let tunnelStatus: number = HttpStatus.ok;
   const [withoutFragment] = url.split("#");
+  let connection: Connection | undefined;
+  const frames = new FrameReader();
+  const onread = {
+    buffer: () => frames.room(),
+    callback(size: number) {
+      const bytes = frames.read(size);
+      if (bytes.length > 0) connection?.push(bytes);
+      else onBytes();
+    },
+  };
   const socket = new WebSocket(withoutFragment, SUBPROTOCOL, {
     ca,
     cert,
@@ -137,8 +148,11 @@ async function openSocket(url: string, options: ClientOptions, onBytes: () => vo
     checkServerIdentity: identityCheckFor(url),
     agent: proxy === undefined ? agent : new HttpsProxyAgent(proxy, { signal: tunnel.signal }),
     headers,
+    // An agent may pass its options to other sockets, or return a socket that it has opened before.
+    onread: agent || proxy !== undefined ? undefined : onread,
     finishRequest(request: UpgradeRequest) {
       request.once("proxyConnect", ({ statusCode }) => (tunnelStatus = statusCode));
+      request.once("socket", (assigned) => (connection = assigned));
       permitQuickHandshake(request);
       finishRequest(request);
     },
@@ -149,7 +163,7 @@ async function openSocket(url: string, options: ClientOptions, onBytes: () => vo
   // The agent passes on the proxy's refusal as if it were the server's.
   socket.once("error", (error) => tunnelStatus === HttpStatus.ok || Object.assign(error, { tunnelStatus }));
   socket.once("upgrade", (response) => {
-    sendInPlace(socket, response.socket);
+    sendDirectly(socket, response.socket);
     // A listener that is added before the socket is open would take the first bytes away from it.
     socket.once("open", () => response.socket.on("data", onBytes));
   });

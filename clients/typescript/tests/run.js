@@ -120,6 +120,7 @@ async function test(platform, call) {
 const node = await import("./node.js");
 const network = await import("./network.js");
 const bundles = await import("./bundles.js");
+const buffers = await import("./buffers.js");
 const commonjs = await import("./commonjs.js");
 const jsonGateway = await import("./json-gateway.js");
 const login = await import("./login.js");
@@ -129,7 +130,7 @@ const markers = await import("./markers.js");
 const newProject = await import("./new-project.js");
 const { platform } = await import("./support.js");
 const ca = readFileSync(languages.ca, "utf8");
-const ofNode = { node, network, bundles, commonjs, jsonGateway, login, opentelemetry, markers, newProject };
+const ofNode = { node, network, bundles, buffers, commonjs, jsonGateway, login, opentelemetry, markers, newProject };
 Object.assign(platform, { isNode: true, suites: ofNode, certificateOf, ca });
 await test("Node", (name, argument) => suites[name](argument));
 

@@ -128,9 +128,13 @@ export class Mux {
     return this.#out.take();
   }
 
-  /** Returns the next record to send, which is empty if there is nothing. The streams take turns. */
-  nextRecord(now: number): Uint8Array {
+  /**
+   * Returns the next record to send, which is empty if there is nothing. The streams take turns. With `mayOverwrite`,
+   * the record can use the memory of earlier ones.
+   */
+  nextRecord(now: number, mayOverwrite?: boolean): Uint8Array {
     const out = this.#out;
+    if (mayOverwrite) out.reuse();
     if (this.#pongDue) out.push(PONG).push(this.#pongDue);
     this.#pongDue = undefined;
     const dataBytes = this.peer ? this.#takeTurns(this.peer) : 0;

@@ -191,11 +191,11 @@ export class Connection implements MuxEvents, SocketEvents {
     this.#onChange();
   }
 
-  nextRecord(): Uint8Array {
+  nextRecord(mayOverwrite?: boolean): Uint8Array {
     if (this.mux.error) return EMPTY;
     const now = performance.now();
     this.helloSentAt ??= now;
-    const record = this.mux.nextRecord(now);
+    const record = this.mux.nextRecord(now, mayOverwrite);
     if (record.length > 0 && this.#liveness) {
       this.#liveness.sent(now);
       this.#alarm.ringBy(this.#liveness.nextCheckAt(this.#isInUse));

@@ -36,9 +36,13 @@ export function closeDetail(code: number, reason: string): string {
   return `code ${code}${reason && ` ${JSON.stringify(reason.slice(0, Max.reasonLength))}`}`;
 }
 
+export interface RecordSocket extends WebSocket {
+  copiesRecords?: boolean; // Set if `send` is known to keep no reference to its bytes.
+}
+
 export interface SocketEvents {
-  /** Returns the next record to send, which is empty if there is nothing. The socket may overwrite it. */
-  nextRecord(): Uint8Array;
+  /** Returns the next record to send, which is empty if there is nothing. `mayOverwrite` frees the earlier ones. */
+  nextRecord(mayOverwrite?: boolean): Uint8Array;
   /** A record has arrived. An empty one stands for a part of a record. */
   onRecord(record: Uint8Array): void;
   /** Ends the connection, because the socket has failed. */
@@ -49,7 +53,7 @@ export class Socket {
   verifiedHost?: string; // The host of a `wss://` URL, for which TLS checks the certificate.
   readonly #platform: Platform;
   readonly #events: SocketEvents;
-  #socket?: WebSocket; // Set once the URL and the headers are known.
+  #socket?: RecordSocket; // Set once the URL and the headers are known.
   #state: State = State.opening;
   #isFlushDue = false;
   #pollTimer?: Timer;
@@ -122,7 +126,7 @@ export class Socket {
         this.#pollTimer = setTimeout(this.#flush, Interval.bufferPoll);
         return;
       }
-      const record = this.#events.nextRecord();
+      const record = this.#events.nextRecord(this.#socket.copiesRecords);
       if (record.length === 0) return;
       this.#send(record);
     }
