@@ -13,7 +13,9 @@ from ._structs import Compiled, Newtype
 Encode = Callable[[Any], Any]
 
 _MAP_OF_ONE = 0x81
-_SCALARS = frozenset([NoneType, bool, int, float, str])
+_SCALARS = frozenset[type]([NoneType, bool, int, float, str])
+# A float can also be an integer or a map with its digits, and Rust reads bytes as a text.
+_ALSO_ACCEPTED: dict[type, tuple[type, ...]] = {float: (int, dict), str: (bytes,)}
 
 
 @dataclass(frozen=True)
@@ -97,6 +99,5 @@ def refused_classes(codec: Codec | None) -> frozenset[type]:
     unchanged = Unchanged.of(resolve(newtype.inner)) if newtype else None
     if not unchanged or unchanged.cls is bytes:
         return frozenset()
-    # A float can also be an integer or a map with its digits, and Rust reads bytes as a text.
-    accepted = {float: {float, int, dict}, str: {str, bytes}}.get(unchanged.cls, {unchanged.cls})
+    accepted = {unchanged.cls, *_ALSO_ACCEPTED.get(unchanged.cls, ())}
     return (_SCALARS | {bytes, list, dict}) - accepted - ({NoneType} if unchanged.includes_none else set())
