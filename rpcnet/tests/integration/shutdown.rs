@@ -93,19 +93,23 @@ async fn stream_numbers(stream: usize, client: ProbeClient) -> Result<Vec<u32>, 
 async fn calls_sent_before_reading_the_go_away_are_served() {
     let (server, observer, client) = serve(development()).await;
     observer.release(3);
-    server.start_draining();
-    // The client's tasks share this thread, so they cannot read the go-away frame before these calls are sent.
-    let (echo, count, sum, sums) = tokio::join!(
-        client.echo("late".into()),
-        async { client.count(3).await?.try_collect::<Vec<_>>().await },
-        client.sum(rpcnet::stream::iter([1, 2, 3])),
-        async { client.sums(rpcnet::stream::iter([1, 2, 3])).await?.try_collect::<Vec<_>>().await },
-    );
-    assert_eq!(echo.expect("a response"), "late");
-    assert_eq!(count.expect("a complete stream"), [1, 2, 3]);
-    assert_eq!(sum.expect("a response"), 6);
-    assert_eq!(sums.expect("a complete stream"), [1, 3, 6, 6]);
-    server.wait_for_in_flight().await;
+    // The client's tasks share the thread, so they cannot read the go-away frame before these calls are sent. Outside a
+    // task, a call would first let them read.
+    let calls = tokio::spawn(async move {
+        server.start_draining();
+        let (echo, count, sum, sums) = tokio::join!(
+            client.echo("late".into()),
+            async { client.count(3).await?.try_collect::<Vec<_>>().await },
+            client.sum(rpcnet::stream::iter([1, 2, 3])),
+            async { client.sums(rpcnet::stream::iter([1, 2, 3])).await?.try_collect::<Vec<_>>().await },
+        );
+        assert_eq!(echo.expect("a response"), "late");
+        assert_eq!(count.expect("a complete stream"), [1, 2, 3]);
+        assert_eq!(sum.expect("a response"), 6);
+        assert_eq!(sums.expect("a complete stream"), [1, 3, 6, 6]);
+        server.wait_for_in_flight().await;
+    });
+    calls.await.expect("no panic");
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -116,8 +120,9 @@ async fn refused_streaming_call_moves_to_the_next_server() {
     let client = ProbeClient::new(raw_client_over(&proxy, network::client()).await);
     proxy.reroute(new.local_addr());
     new_observer.release(1);
-    // On one thread, the call is sent before the client reads the go-away frame, and the server refuses it.
-    let (_, numbers) = tokio::join!(old.shutdown_now(), async { client.count(3).await?.try_collect::<Vec<_>>().await });
+    // In a task on one thread, the call is sent before the client reads the go-away frame, and the server refuses it.
+    let call = async move { client.count(3).await?.try_collect::<Vec<_>>().await };
+    let (_, numbers) = tokio::spawn(async move { join(old.shutdown_now(), call).await }).await.expect("no panic");
     assert_eq!(numbers.expect("from the new server"), [1, 2, 3]);
 }
 

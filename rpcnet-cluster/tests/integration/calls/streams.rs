@@ -88,13 +88,17 @@ fn refused_stream_is_started_at_another_worker() {
 #[tokio::test(flavor = "current_thread")]
 async fn draining_workers_serve_streams_of_clients_that_have_not_read_the_go_away() {
     let (pair, _cluster, client) = pair().await;
-    pair.iter().for_each(|(_, server)| server.start_draining());
-    // The client's tasks share this thread, so they can't read the go-away message before these calls are sent.
-    let (sum, doubled) = tokio::join!(client.sum(rpcnet::stream::iter(0..10)), async {
-        client.double(rpcnet::stream::iter(0..3)).await?.try_collect::<Vec<_>>().await
+    // The client's tasks share the thread, so they can't read the go-away message before these calls are sent. Outside a
+    // task, a call would first let them read.
+    let calls = tokio::spawn(async move {
+        pair.iter().for_each(|(_, server)| server.start_draining());
+        let (sum, doubled) = tokio::join!(client.sum(rpcnet::stream::iter(0..10)), async {
+            client.double(rpcnet::stream::iter(0..3)).await?.try_collect::<Vec<_>>().await
+        });
+        assert_eq!(sum.expect("a sum"), 45);
+        assert_eq!(doubled.expect("a complete stream"), [0, 2, 4]);
     });
-    assert_eq!(sum.expect("a sum"), 45);
-    assert_eq!(doubled.expect("a complete stream"), [0, 2, 4]);
+    calls.await.expect("no panic");
 }
 
 #[test]

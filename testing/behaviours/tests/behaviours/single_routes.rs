@@ -125,7 +125,7 @@ async fn arguments_and_metadata_choose_the_workers() {
     assert_refused(client.upload(stream::iter([1])).await, ErrorKind::Serialization);
     assert_refused(client.run(Bytes::new(), "secret".into()).await, ErrorKind::PermissionDenied);
     for text_of_a_filter in ["small|large", "small,!other", " small", ""] {
-        assert_refused(client.run(Bytes::new(), text_of_a_filter.into()).await, ErrorKind::Overloaded);
+        assert_refused(client.run(Bytes::new(), text_of_a_filter.into()).await, ErrorKind::NoWorker);
     }
 }
 
