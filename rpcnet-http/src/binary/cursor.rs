@@ -113,8 +113,8 @@ impl<'j> Cursor<'j> {
     fn skip(&mut self, remembered_depth: Option<usize>) -> Result<(), Unreadable> {
         match self.peek()? {
             b'"' => self.string().map(drop),
-            b'[' => self.skip_container([b'[', b']'], remembered_depth),
-            b'{' => self.skip_container([b'{', b'}'], remembered_depth),
+            b'[' => self.skip_container(*b"[]", remembered_depth),
+            b'{' => self.skip_container(*b"{}", remembered_depth),
             _ => {
                 let length = self.rest().iter().position(|byte| matches!(byte, b',' | b']' | b'}'));
                 self.position += length.filter(|length| *length > 0).ok_or(Unreadable)?;
