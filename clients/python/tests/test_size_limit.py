@@ -22,6 +22,7 @@ ROW = codec.record(Pair, Field("a", "a", U8), Field("b", "b", option(STR)))
 NESTED = codec.record(Pair, Field("a", "a", ROW), Field("b", "b", list_of(STR)))
 FLAT = codec.record(Pair, Field("a", "x", F32), Field("b", "y", ROW, flattened=True))
 SPARSE = codec.record(Pair, *(Field(it, it, option(STR), optional=True, absent_as_none=True) for it in "ab"))
+FLAGS = codec.record(Pair, *(Field(it, it * 20, U8, optional=True, absent_as_none=True) for it in "ab"))
 TEXT = "x" * 200
 
 
@@ -47,6 +48,8 @@ KINDS = {
     "records": (list_of(NESTED), lambda size: [Pair(Pair(1, TEXT), [TEXT])] * (size // 400)),
     "flattened": (list_of(FLAT), lambda size: [Pair(0.5, Pair(1, TEXT))] * (size // 200)),
     "sparse": (list_of(SPARSE), lambda size: [Pair(None, TEXT), Pair(TEXT, None)] * (size // 400)),
+    "absent": (list_of(FLAGS), lambda size: [Pair(1, None), Pair(None, None)] * (size // 24)),
+    "present": (list_of(FLAGS), lambda size: [Pair(1, 2)] * (size // 45)),
     "gaps": (list_of(option(STR)), lambda size: [None, TEXT] * (size // 200)),
     "tuples": (list_of(codec.tuple_of(F64, STR)), lambda size: [(0.5, TEXT)] * (size // 200)),
     "tree": (TREE, tree),

@@ -14,7 +14,7 @@ from ._messages import Unpacker
 from ._meter import charge, require, room
 from ._reading import Read
 from ._shortcuts import F32_MARKER, SINGLE, Unchanged
-from ._structs import Compiled, Entry
+from ._structs import Compiled, Entry, entry_bytes
 
 _I64_MAX = (1 << 63) - 1
 _U64_MAX = (1 << 64) - 1
@@ -31,14 +31,14 @@ class Table:
         sent = msgspec.defstruct("Sent", columns, rename=sent_keys, gc=False)
         received: Any = msgspec.defstruct("Received", columns, rename=received_keys, forbid_unknown_fields=True, gc=False)
         self._header = struct.header
-        self._outline_bytes = struct.outline_bytes
+        self._row_bytes_min = sum(entry_bytes(entry.sent_key) for _, entry in struct.entries if not entry.is_optional)
         self._decode = msgspec.msgpack.Decoder(list[received]).decode
         self._to_rows = struct.compile("values, room", _to_rows(struct), Row=sent, Raw=msgspec.Raw, single=SINGLE)
         self._from_rows = struct.compile("rows", _from_rows(struct), single=SINGLE)
 
     def pack(self, values: Sequence[Any]) -> bytes | None:
         """Returns the MessagePack of a list, or `None` if a value needs a conversion or does not fit."""
-        require(self._outline_bytes * len(values))
+        require(self._row_bytes_min * len(values))
         try:
             rows = self._to_rows(values, room())
         except OverflowError:
@@ -123,7 +123,7 @@ def _to_rows(struct: Compiled) -> list[str]:
         if entry.is_f32:
             body.append(f"{field} = Raw({F32_MARKER!r} + single.pack({field}))")
     fields = ", ".join(f"field{index}" for index, _ in struct.entries)
-    if len(sizes) > 1:
+    if len(sizes) > 1 or any(entry.is_optional for _, entry in struct.entries):
         body += [f"size += {' + '.join(sizes)}", "if size > room: charge(size)"]
     return ["size = 0", *_collect("value in values", body, f"Row({fields})")]
 
