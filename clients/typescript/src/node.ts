@@ -163,7 +163,8 @@ async function openSocket(url: string, options: ClientOptions, onBytes: () => vo
   // The agent passes on the proxy's refusal as if it were the server's.
   socket.once("error", (error) => tunnelStatus === HttpStatus.ok || Object.assign(error, { tunnelStatus }));
   socket.once("upgrade", (response) => {
-    sendDirectly(socket, response.socket);
+    // The stream of an agent may still refer to a chunk after its write has completed.
+    if (!agent) sendDirectly(socket, response.socket);
     // A listener that is added before the socket is open would take the first bytes away from it.
     socket.once("open", () => response.socket.on("data", onBytes));
   });

@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import http from "node:http";
 import net from "node:net";
+import { duplexPair } from "node:stream";
 import { promisify } from "node:util";
 import { runInNewContext } from "node:vm";
 
@@ -13,7 +14,7 @@ import { WebSocketServer } from "ws";
 
 import { Behaviour } from "./generated/languages.js";
 import { proxyFor } from "./node_modules/rpcnet/dist/proxy.js";
-import { closeLater, ensure, equal, event, fails, open } from "./support.js";
+import { closeLater, ensure, equal, event, fails, open, pattern } from "./support.js";
 
 const execute = promisify(execFile);
 
@@ -140,6 +141,23 @@ export async function an_agent_gets_the_certificate_and_async_headers({ language
   equal(seen, ["chain", "key", "a"]);
   await fails(connect(languages.wss, { cert: "chain" }), "configuration", "no");
   await fails(connect(languages.wss, { cert: "not PEM", key: "not PEM" }), "tls", "no");
+}
+
+export async function an_agent_may_return_a_stream_that_keeps_written_chunks({ languages }) {
+  const agent = new http.Agent();
+  agent.createConnection = ({ host, port }) => {
+    const [near, far] = duplexPair();
+    const socket = net.connect({ host, port }).on("error", () => near.destroy());
+    // Like a slow tunnel, this forwards a chunk after its write has completed.
+    far.on("data", (chunk) => setTimeout(() => socket.write(chunk), 5));
+    socket.pipe(far);
+    return near.on("close", () => socket.destroy());
+  };
+  const clients = [await open(languages.ws, { agent }), await open(languages.ws)];
+  const data = pattern(1_000_000);
+  for (const echo of await Promise.all(clients.map((client) => client.call(Behaviour.echo, { data })))) {
+    equal(echo, data);
+  }
 }
 
 export async function errors_quote_the_close_reason() {
