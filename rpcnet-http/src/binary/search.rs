@@ -3,7 +3,7 @@
 //! It assigns types to parts like [`rpcnet_schema::walk`], but reads the text once, and skips the parts without binary
 //! data. It does not recurse, because requests may be nested more deeply than the stack permits.
 
-use std::{borrow::Cow, ops::Range};
+use std::{borrow::Cow, ops::Range, slice};
 
 use rpcnet_schema::{EnumRepresentation, Field, Fields, ServiceDescription, Type, TypeDefinition, Variant};
 
@@ -83,6 +83,14 @@ impl<'a> Owner<'a> {
             Self::Tag(tag, _) => (tag == key).then_some(Shape::Unknown),
             Self::Content(content, variant) => (content == key).then(|| of_data(variant)),
         }
+    }
+
+    /// Like [`Self::shape`], for the entry at the cursor. A flattened enum takes only the first variant that it finds.
+    fn take(&mut self, key: &str) -> Option<Shape<'a>> {
+        if let Self::Variants(variants) = self {
+            *variants = slice::from_ref(variants.iter().find(|variant| variant.name == key)?);
+        }
+        self.shape(key)
     }
 }
 
@@ -165,7 +173,7 @@ impl<'a> Search<'a> {
             Parts::Tuple(types) => types.get(index).map(Shape::Type),
             Parts::Object(first) => {
                 level.key = self.cursor.key()?;
-                self.owners[first..].iter().find_map(|owner| owner.shape(&level.key))
+                self.owners[first..].iter_mut().find_map(|owner| owner.take(&level.key))
             }
         };
         Ok(Some(shape.unwrap_or(Shape::Unknown)))

@@ -36,6 +36,14 @@ enum External {
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
+struct Flat {
+    #[serde(flatten)]
+    external: External,
+    #[serde(flatten)]
+    rest: BTreeMap<String, BTreeMap<String, String>>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
 struct Wrapper(Vec<u8>);
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -46,6 +54,7 @@ struct Parts {
     internal: Internal,
     adjacent: Vec<Adjacent>,
     external: Vec<External>,
+    flat: Flat,
 }
 
 #[rpcnet::service]
@@ -61,7 +70,8 @@ const REQUEST: &str = r#" { "_parts": {
     "l\u0069st": [null, ? , [1, 2], ?], "map": {"a": ["aGk=", ?]},
     "internal": {"children": [{"data": ?, "type": "Leaf"}, {"type": "Text", "data": "aGk="}], "type": "Branch"},
     "adjacent": [{"content": ?, "type": "Binary"}, {"type": "Text", "content": "aGk="}],
-    "external": [{"Pair": ["aGk=", ?]}, {"Named": {"data": ?}}]
+    "external": [{"Pair": ["aGk=", ?]}, {"Named": {"data": ?}}],
+    "flat": {"Pair": ["aGk=", ?], "Named": {"data": "aGk="}}
 } } "#;
 
 fn expanded(json: &str) -> Option<String> {
