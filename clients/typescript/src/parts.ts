@@ -8,6 +8,7 @@ export class PartQueue {
   /** The bytes after the last large array. */
   readonly tail = new ByteQueue();
   readonly #parts: Uint8Array[] = [];
+  #start = 0; // The bytes of the first part that have been taken.
   #partBytes = 0;
 
   get length(): number {
@@ -28,6 +29,7 @@ export class PartQueue {
   }
 
   peek(index: number): number {
+    index += this.#start;
     for (const part of this.#parts) {
       if (index < part.length) return part[index];
       index -= part.length;
@@ -41,12 +43,13 @@ export class PartQueue {
     let left = length;
     while (left > 0 && this.#partBytes > 0) {
       const first = this.#parts[0];
-      const size = Math.min(first.length, left);
-      parts.push(first.subarray(0, size));
-      if (size < first.length) this.#parts[0] = first.subarray(size);
-      else this.#parts.shift();
-      this.#partBytes -= size;
-      left -= size;
+      const part = first.subarray(this.#start, this.#start + left);
+      this.#start = (this.#start + part.length) % first.length;
+      if (this.#start === 0) this.#parts.shift();
+      this.#partBytes -= part.length;
+      if (part.length === length) return part;
+      parts.push(part);
+      left -= part.length;
     }
     if (left > 0) parts.push(this.tail.take(left));
     return { length, parts };

@@ -323,7 +323,6 @@ export class Packer {
 export class Unpacker {
   readonly #bytes: Uint8Array;
   readonly #lists: Lists;
-  #view?: DataView;
   #position = 0;
   #wasted = 0; // The bytes that codecs have read directly before they gave up.
 
@@ -384,8 +383,8 @@ export class Unpacker {
   // The methods for one kind of value return `undefined`, and read nothing, if another kind comes next.
 
   float(): number | undefined {
-    if (this.#skipType(Type.float64)) return this.#scalars.getFloat64(this.#advance(8));
-    if (this.#skipType(Type.float32)) return this.#scalars.getFloat32(this.#advance(4));
+    if (this.#skipType(Type.float64)) return this.#scalar(8).getFloat64(0);
+    if (this.#skipType(Type.float32)) return this.#scalar(4).getFloat32(0);
   }
 
   string(): string | undefined {
@@ -490,23 +489,23 @@ export class Unpacker {
       case Type.extension32:
         return this.#extension(this.#inFamily(type, Type.extension8));
       case Type.float32:
-        return new Float32(this.#scalars.getFloat32(this.#advance(4)));
+        return new Float32(this.#scalar(4).getFloat32(0));
       case Type.float64:
-        return new Float(this.#scalars.getFloat64(this.#advance(8)));
+        return new Float(this.#scalar(8).getFloat64(0));
       case Type.uint8:
       case Type.uint16:
       case Type.uint32:
         return this.#inFamily(type, Type.uint8);
       case Type.uint64:
-        return this.#scalars.getBigUint64(this.#advance(8));
+        return this.#scalar(8).getBigUint64(0);
       case Type.int8:
-        return this.#scalars.getInt8(this.#advance(1));
+        return this.#scalar(1).getInt8(0);
       case Type.int16:
-        return this.#scalars.getInt16(this.#advance(2));
+        return this.#scalar(2).getInt16(0);
       case Type.int32:
-        return this.#scalars.getInt32(this.#advance(4));
+        return this.#scalar(4).getInt32(0);
       case Type.int64:
-        return this.#scalars.getBigInt64(this.#advance(8));
+        return this.#scalar(8).getBigInt64(0);
       default:
         this.#position--;
         return this.string() ?? this.binary() ?? this.#array(depth) ?? this.map(wire, depth)!; // There is no other type.
@@ -546,9 +545,11 @@ export class Unpacker {
     return value;
   }
 
-  /** The view of the message. Creating it is slow, so messages without such numbers have none. */
-  get #scalars(): DataView {
-    return (this.#view ??= new DataView(this.#bytes.buffer, this.#bytes.byteOffset));
+  /** Returns a view that starts with the next bytes. It is shared, because creating one is slow. */
+  #scalar(size: number): DataView {
+    const start = this.#advance(size);
+    for (let index = 0; index < size; index++) scalar.setUint8(index, this.#bytes[start + index]);
+    return scalar;
   }
 
   #take(size: number): Uint8Array {
@@ -568,6 +569,7 @@ export class Unpacker {
 const tooDeep = () => new Error(`values nest more than ${Max.depth} levels deep`);
 const codesBySize = Array.from({ length: Max.shortText + 1 }, (): number[] => []); // Reused for all short texts.
 const messages = new ByteQueue(); // Small messages share buffers, because each allocation is slow.
+const scalar = new DataView(new ArrayBuffer(8));
 let spare = EMPTY; // The buffer in which the parts of a message are joined. No value refers to it.
 const idlePackers: Packer[] = []; // A getter of a value may make a call, which needs a packer of its own.
 
