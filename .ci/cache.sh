@@ -1,4 +1,4 @@
-# The cache that all checkouts share. CONTRIBUTING.md lists its folders. Any of them may be deleted between runs.
+# The cache that all checkouts share. README.md lists its folders. Any of them may be deleted between runs.
 # shellcheck shell=bash
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/rpcnet
 mkdir -p "$cache"
