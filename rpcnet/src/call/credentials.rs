@@ -11,6 +11,37 @@ pub(crate) const AUTHORIZATION: &str = "authorization";
 
 /// The facts that a listener or gateway has about a caller: see
 /// [`ServerBuilder::authenticate`](crate::ServerBuilder::authenticate).
+///
+/// # When the hook runs
+///
+/// Where the caller has an address, a verified certificate or a Unix user, the hook sees them. In addition:
+///
+/// | the hook runs | the hook also sees |
+/// |---|---|
+/// | once for each connection, including connections that the server opens | the cookies, headers and query of a WebSocket |
+/// | for each call with the metadata `authorization`, as from `SendBearerToken` | the same cookies, headers and query, and the token |
+/// | for each request of a gateway on `server.channel()` | the request's cookies, headers and query |
+/// | for each other call on `server.channel()`, unless that channel has `with_user` | nothing |
+///
+/// A gateway in another process passes on only the token. If you turn on gRPC reflection in that gateway, the gateway
+/// answers reflection requests without asking the server.
+///
+/// # When the hook finds no user
+///
+/// - Public methods run without a user. Health checks are always public. Reflection is public only if you pass
+///   `rpcnet.Reflection` to [`public`](crate::ServerBuilder::public).
+/// - An error other than `unauthenticated` and `permission_denied`, a panic, or exceeding `with_handshake_timeout`
+///   counts as an outage. If the hook ran for a call, a protected method fails as `Overloaded`. If the hook ran for a
+///   connection, the connection is closed.
+/// - If the hook refuses a connection, calls with a valid token of their own still run. Their connection cannot reserve
+///   [slots](crate::ServerBuilder::slots), so these calls queue on the server instead of in the client.
+///
+/// # Cookies and other sites
+///
+/// A browser also sends your cookies with the requests of other sites, so the server refuses requests from origins
+/// that are not allowed. The hook sees no cookies for the origin `null`. A link on another site causes a `GET` without
+/// an origin. The hook sees the cookies of a `GET` without an origin only if the browser marks the request as your own
+/// (`Sec-Fetch-Site`).
 pub struct Credentials {
     pub(crate) peer_addr: Option<SocketAddr>,
     pub(crate) identity: Option<PeerIdentity>,

@@ -73,6 +73,28 @@ pub(crate) fn canonical(addr: SocketAddr) -> SocketAddr {
 }
 
 /// The kind of connection that carries calls. All kinds offer the same guarantees.
+///
+/// `Client::carrier`, the dashboard, log lines and the metrics `rpcnet.*.carrier.connections` show the transport of a
+/// connection.
+///
+/// # Differences from QUIC
+///
+/// TCP, WebSocket and Unix sockets are byte streams, and differ from QUIC in these ways:
+///
+/// - A lost packet delays all calls of the connection, and the connection does not survive a change of address.
+/// - A small call cannot overtake data that is already in the byte stream. rpcnet measures the link, and limits this
+///   data to about 0.5 s plus two round trips, even behind a proxy with large buffers.
+/// - A client needs longer to notice a silent server. By default, silence does not end a connection over a Unix socket,
+///   to a plugin, or over a local stream.
+/// - Servers ping quiet WebSocket clients, because browsers throttle the timers of hidden tabs.
+/// - After a server has handed its port over, the old process accepts no more byte streams, even if its successor ends.
+/// - `with_max_mtu`, `with_busy_polling` and `with_congestion_controller` have no effect. TCP uses the system's
+///   congestion control. QUIC by default uses BBR if the round trip takes 2 ms or more, so that lost and late packets
+///   lower the rate only a little.
+/// - Beyond `with_max_concurrent_handshakes`, or half of that limit from one address, clients are refused instead of
+///   delayed.
+/// - Each connection takes a file descriptor. Raise `ulimit -n` above `with_max_connections`.
+/// - On a Unix socket, methods that return a `SocketAddr` return `0.0.0.0:0`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Carrier {

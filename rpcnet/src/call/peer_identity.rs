@@ -22,6 +22,20 @@ use std::{
 /// assert!(peer.has_name("spiffe://prod/*"));
 /// assert!(!peer.has_name("spiffe://test/*"));
 /// ```
+///
+/// # Client certificates
+///
+/// The names come from the extension `subjectAltName`. If you issue a client certificate without `rpcnet cert`, set
+/// `extendedKeyUsage=clientAuth`. In tests, set the names with
+/// [`InProcess::with_peer_identity`](crate::InProcess::with_peer_identity).
+///
+/// # SPIFFE
+///
+/// A CA that you [bind to a trust domain](crate::ServerConfigBuilder::with_client_trust_domain) is the only issuer of
+/// that domain's IDs. The CA can issue no other IDs, and DNS names in its certificates are ignored. rpcnet logs a
+/// warning if it accepts a SPIFFE ID while several CAs are not bound to a domain.
+///
+/// A certificate with a SPIFFE ID is refused if it has a second URI, or the key usage `keyCertSign` or `cRLSign`.
 #[derive(Clone)]
 pub struct PeerIdentity(Arc<[String]>, Option<Arc<Proof>>);
 

@@ -10,6 +10,30 @@ use crate::sys::Instant;
 ///
 /// Handlers and interceptors read them with [`Context::user_id`](crate::Context::user_id) and
 /// [`Context::user`](crate::Context::user).
+///
+/// If a client reconnects as another user, a call that started under the previous user is not sent, retried or resumed
+/// under the new user. The call fails as `Unauthenticated` instead.
+///
+/// # Behind a director
+///
+/// A worker with [`trusted_directors`](crate::ServerBuilder::trusted_directors) reads the forwarded id from
+/// `Context::user_id`. The worker refuses calls without a user, so list public methods there, too. The id is not
+/// metadata, so a caller cannot set it. Only `forward` passes the id on: other calls that a handler makes do not.
+/// Python workers have the same settings.
+///
+/// A trusted director can also call in its own name, for example from a handler or with `broadcast`:
+///
+/// | the director's call | the user at the worker |
+/// |---|---|
+/// | forwarded, with a user | that user |
+/// | forwarded, without a user | none |
+/// | its own, and the worker has an authentication hook | the result of the hook, which runs for each of these calls |
+/// | its own, and the worker has no hook | the first name in the director's certificate that matches `trusted_directors` |
+/// | its own, and the director or the worker is older than 0.3 | none |
+///
+/// A worker that dials in needs a user at its director, like any caller. Let the director's hook accept the worker's
+/// certificate or token. If the function that you pass to `DialInWorkers::new` checks the worker, you can make the
+/// service `rpcnet.cluster.Director` public instead.
 #[derive(Clone)]
 pub struct User {
     pub(crate) id: Option<Arc<str>>,

@@ -21,6 +21,17 @@ use crate::{
 const DIALED: &str = "the connections that this server opens";
 
 /// A connected client that serves calls.
+///
+/// - While a peer is silent, for example because a browser shows a dialog, the peer stays listed. Calls to the peer
+///   wait, up to the silence timeout.
+/// - A client that has reconnected is a new `Peer`. New calls to the old `Peer` fail, and neither retries nor resumable
+///   streams move to the new `Peer`.
+/// - The interceptors and limits of the client's own [`Server`] apply to the calls that the client receives. The
+///   client's methods with `allow` check the names in the calling server's certificate. The client's
+///   `with_allowed_clients` applies only to connections that it accepts, not to connections that it opens.
+/// - A graceful shutdown of either end completes the calls in flight in both directions. The handlers of that end can
+///   still call back, but that end accepts no new calls, not even callbacks.
+/// - A server without `with_calls_to_clients` treats a client that serves like any other client.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Peer {

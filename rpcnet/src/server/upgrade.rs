@@ -18,6 +18,12 @@ use crate::{
 
 /// The HTTP request with which a client opens a WebSocket: see
 /// [`ServerBuilder::on_upgrade`](crate::ServerBuilder::on_upgrade). Requires the feature `websocket`.
+///
+/// # Moving to `authenticate`
+///
+/// `on_upgrade` protects only WebSocket. To serve both browsers and internal callers, move the hook's body to
+/// [`authenticate`](crate::ServerBuilder::authenticate), and write `User::named(id).with_value(value)` instead of
+/// `User::new(value)`. Admit the internal callers there by `peer_identity()` or `bearer_token()`.
 pub struct UpgradeRequest {
     pub(super) head: Parts,
     pub(super) peer_addr: SocketAddr,

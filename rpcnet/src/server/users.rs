@@ -8,11 +8,17 @@ use crate::{Context, dispatch::Logins};
 impl Server {
     /// Returns the [user](crate::User) of each login that has a value of the type `T`, oldest first. A login belongs
     /// to a connection, or to a running call with credentials of its own.
+    ///
+    /// `T` is the type that the hook passes to [`User::with_value`](crate::User::with_value), or else `String` for the
+    /// id. This method, [`peers_of`](Self::peers_of) and [`disconnect_users`](Self::disconnect_users) know only the
+    /// users of this server, so call them on each replica.
     pub fn users<T: Any + Send + Sync>(&self) -> Vec<Arc<T>> {
         self.monitor().users()
     }
 
     /// Returns the [peers](Self::peers) whose [user](crate::User) satisfies `is_wanted`, such as the tabs of one person.
+    ///
+    /// Clients that the authentication hook has refused are not peers.
     pub fn peers_of<T: Any>(&self, is_wanted: impl FnMut(&T) -> bool) -> Vec<Peer> {
         self.monitor().peers_of(is_wanted)
     }
@@ -22,6 +28,9 @@ impl Server {
     /// Once this returns, their connections admit no call and send no further response. Their calls in flight are
     /// cancelled, on all transports. Clients reconnect, so first end the session in the store that the hook reads.
     /// Hooks that are running may have read it already, so `is_affected` also applies to their results.
+    ///
+    /// Calls with a token of their own and calls through a gateway end as well. The handler of a unary `no_cancel`
+    /// method completes, but its response is discarded. In a handler, use [`Context::disconnect_users`].
     #[doc(alias = "logout")]
     pub fn disconnect_users<T: Any>(&self, is_affected: impl Fn(&T) -> bool + Send + Sync + 'static) -> usize {
         self.monitor().disconnect_users(is_affected)

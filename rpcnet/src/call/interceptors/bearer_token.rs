@@ -54,6 +54,9 @@ debug_fields!(SendBearerToken {});
 ///
 /// The metadata `authorization` contains the word `Bearer` in any case, at least one space, and the token.
 ///
+/// Add this interceptor with [`Service::with_interceptor`](crate::Service::with_interceptor). With
+/// `ServerBuilder::interceptor`, health checks would need the token as well.
+///
 /// ```
 /// use rpcnet::{RpcError, interceptors::{Call, RequireBearerToken}};
 ///

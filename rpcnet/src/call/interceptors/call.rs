@@ -50,6 +50,9 @@ impl Call {
     ///
     /// The handler receives the changed metadata. Entries that were set by [`Metadata::insert_propagated`] are also
     /// sent with the calls that the handler makes. On a client, the request is sent with the changed metadata.
+    ///
+    /// Callers set metadata too, so a handler can trust only the entries that an interceptor always replaces. To pass a
+    /// trusted value, prefer [`insert_extension`](Self::insert_extension).
     pub fn metadata_mut(&mut self) -> &mut Metadata {
         self.has_new_metadata = true;
         &mut self.metadata

@@ -3,12 +3,32 @@
 //! An [`Interceptor`] sees a [`Call`], passes it to the [`Next`] one, and sees its result. It can refuse the call,
 //! answer it, or change its metadata. Interceptors work on servers and clients, and for all kinds of methods.
 //!
+//! # Ready-made interceptors
+//!
+//! | interceptor | for | effect |
+//! |---|---|---|
+//! | [`SendBearerToken`] | clients | sends a token with each call |
+//! | [`RequireBearerToken`] | servers | refuses calls without a valid token |
+//! | [`SendErrorTexts`] | servers | sends callers the texts of errors that otherwise stay in the log |
+//! | [`PropagateMetadata`] | servers | lets the calls of handlers inherit the listed entries of the metadata |
+//! | [`RateLimit`] | servers | limits the calls per second of each address, or of each user |
+//! | [`ConcurrencyLimit`] | both | limits the number of concurrent calls |
+//! | [`RequestLog`] | both | logs the end of each call with `tracing`; `with_user(true)` adds the field `user` |
+//! | [`TraceCalls`] | both | creates a `tracing` span for each call, and passes W3C trace contexts on |
+//! | [`ObserveCalls`] | both | calls a function at the end of each call, with its duration, error and number of messages |
+//! | [`InjectFaults`] | tests | delays calls, or makes them fail |
+//! | `TowerInterceptor` | both | uses a layer of the `tower` crates; requires the feature `tower` |
+//!
 //! # Servers
 //!
 //! [`ServerBuilder::interceptor`](crate::ServerBuilder::interceptor) adds an interceptor to all services and handlers that are
 //! registered after it. [`Service::with_interceptor`](crate::Service::with_interceptor) adds one to a single service,
 //! also for [in-process](crate::InProcess) calls. Arguments are decoded after the interceptors have run, so a refused
 //! call costs little.
+//!
+//! Add a server's interceptors before `service` and `enable_cluster`. Traffic between the nodes of a cluster is not
+//! intercepted. Calls that the server itself refuses, for example at a limit, do not reach the interceptors either: the
+//! metric `rpcnet.server.refusals` counts those calls.
 //!
 //! A closure is enough to check calls:
 //!
@@ -156,6 +176,10 @@ pub trait Interceptor: Send + Sync + 'static {
     /// [`ErrorKind::Internal`](crate::ErrorKind::Internal), and the server logs the text. The errors above become
     /// `Internal` as well if the handler has already run. An error that the handler has returned has the kind
     /// [`ErrorKind::Application`](crate::ErrorKind::Application).
+    ///
+    /// A refused call has [`Executed::No`](crate::Executed::No). If the handler has already started, the caller gets
+    /// `Internal` with `Executed::Yes` instead, and [`RpcError::late_refusal`] returns the kind of the refusal. A
+    /// cluster client does not count a late refusal as a failure of the worker.
     ///
     /// To answer the call without its handler, return a [`Success`].
     ///

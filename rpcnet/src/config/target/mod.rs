@@ -54,6 +54,67 @@ use crate::{Carrier, ErrorKind, Executed, PeerIdentity, RpcError, sys::conversio
 /// let by_address = Target::from(SocketAddr::from(([127, 0, 0, 1], 7443)));
 /// assert_eq!(by_address, Target::from("127.0.0.1:7443"));
 /// ```
+///
+/// The CLI accepts the same texts. `examples/anywhere` uses all network transports.
+///
+/// # Fallback to TCP
+///
+/// For a target without a scheme, a client with the feature `tcp` starts QUIC, and adds TCP after 200 ms or when QUIC
+/// has failed. If TCP is ready first, the client briefly tries QUIC once more, because the server may have just
+/// started. The client then keeps its connection, and starts with QUIC again when it reconnects. To return to QUIC
+/// after a limited time, set `with_max_connection_age`.
+///
+/// If a firewall silently drops TCP, connecting to a stopped server takes the whole connect timeout. To avoid that, set
+/// `with_tcp_fallback(false)` on the client.
+///
+/// A `ClusterClient` falls back in the same way. Gossip needs UDP, so where UDP is blocked, find the workers through
+/// DNS, Kubernetes or etcd.
+///
+/// # Reverse proxies
+///
+/// These rules apply to `wss://` through a proxy that terminates TLS:
+///
+/// - Clients have no identity. Methods with `allow` refuse them, as does a server that requires certificates.
+/// - If the proxy has a certificate from a public CA, clients need `with_system_roots(true)`. If the proxy lacks
+///   TLS 1.3, clients need `with_websocket_tls12(true)`.
+/// - Clients send `User-Agent: rpcnet/VERSION`. `with_websocket_header` adds headers for the proxy, such as an API key.
+/// - The statuses 404, 408, 421, 425, 429 and 5xx count as a refused connection, because proxies send them while a
+///   server restarts. Calls wait, and the client connects again.
+/// - If the proxy ends a connection, calls in flight fail with [`Executed::Maybe`], or are sent again if they are
+///   `idempotent`. Set a `with_max_connection_age` below the proxy's limit to avoid that.
+/// - For the proxy's health checks, every WebSocket listener answers `GET`, `HEAD` and `OPTIONS` without an upgrade, on
+///   any path. The status is 200 if `Server::readiness` succeeds, and 503 if a readiness check fails or the server
+///   drains, so do not use it as a liveness probe. A check that only opens and closes a TCP connection is not logged.
+///
+/// # Forward proxies
+///
+/// For `ws://` and `wss://`, a client asks an HTTP proxy for a tunnel with `CONNECT`. The proxy resolves the server's
+/// name, and TLS passes through the proxy. Other targets use no proxy. Rust, Python and Node read these variables,
+/// while a browser uses its own settings:
+///
+/// | variable, also in lower case | meaning |
+/// |---|---|
+/// | `HTTPS_PROXY` | the proxy for `wss://`: `http://host:port` or `http://user:password@host:port` |
+/// | `HTTP_PROXY` | the proxy for `ws://` |
+/// | `ALL_PROXY` | the default for both |
+/// | `NO_PROXY` | the servers to reach directly, separated by commas or spaces |
+///
+/// | entry of `NO_PROXY` | matches |
+/// |---|---|
+/// | `corp.example`, `.corp.example` | this name, and all names below it |
+/// | `*.corp.example` | the hosts that end with the text after `*` |
+/// | `10.1.2.3`, `fd00::1`, `10.0.0.0/8`, `fd00::/8` | a target that is written as a matching IP address |
+/// | `corp.example:7443`, `[fd00::1]:7443` | the same hosts as without the port, but only on this port |
+/// | `*` | all servers |
+///
+/// The variables do not apply to `localhost`, `127.0.0.1` and `[::1]`. A proxy without a scheme is an `http://` proxy.
+/// Node also accepts an `https://` proxy. Any other kind, such as SOCKS, is ignored with a warning.
+///
+/// An empty variable counts as unset, and the lists of `NO_PROXY` and `no_proxy` add up. If you set both spellings of
+/// another variable, use the same value: Rust prefers upper case, while Python and Node prefer lower case.
+///
+/// `with_websocket_proxy` in Rust, `websocket_proxy` in Python and `proxy` in Node override the variables. For a direct
+/// connection, pass `None`, `""` or `false`, respectively. In Node, an `agent` replaces any proxy.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Target {
     inner: Inner,

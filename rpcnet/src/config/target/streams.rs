@@ -27,6 +27,9 @@ impl Target {
     ///
     /// The client calls `open` to connect, and to reconnect. rpcnet neither encrypts nor authenticates these streams.
     /// `name` appears in errors and logs. See [`Server::serve_stream`](crate::Server::serve_stream) for an example.
+    ///
+    /// The connection ends after the silence timeout. For a stream that ends when the other process does, use
+    /// [`Target::from_local_streams`].
     pub fn from_streams<F, S>(name: impl Into<String>, open: impl Fn() -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = io::Result<S>> + Send + 'static,

@@ -55,6 +55,21 @@ impl Target {
     /// assert!(spelling.check("word".into()).await?);
     /// # Ok(()) }
     /// ```
+    ///
+    /// # Starting and ending
+    ///
+    /// - Connecting fails if the plugin needs longer to start than the connect timeout, by default 10 s. Raise
+    ///   `with_connect_timeout` for a slow plugin.
+    /// - Once the plugin has called `serve_stdio`, it is ended after the grace period even if it blocks, or if a script
+    ///   has started it. If it hangs before that call, only a living host can end it, and only if no script is in
+    ///   between. So call `serve_stdio` early, and use `exec` in a script.
+    /// - Under systemd or in a container, await `close` before the host exits. When the host exits, systemd and the
+    ///   container kill the remaining processes without a grace period.
+    ///
+    /// # Calls to the host
+    ///
+    /// Set `with_calls_to_clients(true)` in the plugin, and let the host start the plugin with `Server::connect`. In a
+    /// handler of the host, `Context::current()?.caller()?.plugin()` tells which plugin has made the call.
     #[doc(alias = "spawn", alias = "child", alias = "stdio")]
     pub fn plugin(command: impl Into<Command>) -> Self {
         Self::plugin_with_grace_period(command, DEFAULT_GRACE_PERIOD)

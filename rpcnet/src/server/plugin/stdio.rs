@@ -43,7 +43,14 @@ impl Server {
     ///
     /// The calls take over the pipes of the standard input and output. On Linux and macOS, the plugin and the programs
     /// that it starts from now on read an empty input, and print to the standard error. On Windows, the plugin can print,
-    /// but must give other programs an input and an output of their own.
+    /// and the text goes to the host's standard error. But on Windows, a program that the plugin starts always needs
+    /// `Stdio::null()` or pipes of its own. On Linux and macOS, only a program that starts before this call needs them.
+    ///
+    /// Text that the plugin prints before this call goes to the host's standard error. If the host has piped the
+    /// plugin's standard error, that pipe closes when the host exits, and `println!` then panics. So save the plugin's
+    /// state before printing.
+    ///
+    /// Programs that the plugin starts do get Ctrl-C and SIGHUP, unless their command has `process_group(0)`.
     ///
     /// ```no_run
     /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
