@@ -62,13 +62,26 @@ impl Quorum {
     /// Creates a quorum of more than half of `expected` voters. Use their configured number, not the number of nodes
     /// that are alive, because each side of a partition has a majority of the nodes that it sees.
     ///
-    /// If the cluster has had more members, only those with a server vote, or only those with this node's tag `role`
-    /// too. Each of these groups counts as the voters once this node has seen `expected` of them at the same time.
+    /// # Which nodes vote
+    ///
+    /// Suppose that a cluster has 3 servers and 10 clients. Only the servers should vote in `majority_of(3)`. So once
+    /// this node has seen more than `expected` members, the voters are the first of these groups in which it has seen
+    /// `expected` nodes at the same time:
+    ///
+    /// 1. the servers with the same tag `role` as this node
+    /// 2. all servers
+    /// 3. all members
+    ///
+    /// In a cluster of only `expected` members, all members vote. A node without a server also accepts a majority of
+    /// the nodes that have no server and the same `role`.
+    ///
+    /// Both sides of a partition can reach this quorum if the voting group has more than `expected` nodes, or if a node
+    /// has never seen all voters.
     pub fn majority_of(expected: usize) -> Self {
         Self { nodes: expected / 2 + 1, voters: Some(expected) }
     }
 
-    /// Creates a quorum of at least this many members of any kind.
+    /// Creates a quorum of at least this many members of any kind. Both sides of a partition can reach it.
     pub fn at_least(nodes: usize) -> Self {
         Self { nodes, voters: None }
     }

@@ -7,12 +7,15 @@
 //! |---|---|---|
 //! | `dns-srv` | `SrvWorkers` | the workers in the SRV records of a DNS name |
 //! | `etcd` | `EtcdWorkers` | the workers that have registered themselves in etcd with `EtcdRegistration` |
-//! | `kubernetes` | `KubernetesWorkers` | the pods of a Kubernetes service |
-//! | `kubernetes-any-version` | `KubernetesWorkers` | the same, for a program that selects a version of `k8s-openapi` |
+//! | `kubernetes` | `KubernetesWorkers` | the pods of a Kubernetes service; selects the version `latest` of `k8s-openapi` |
+//! | `kubernetes-any-version` | `KubernetesWorkers` | the pods of a Kubernetes service, for a program that selects a version of `k8s-openapi` itself |
 //!
 //! While a platform is unreachable, a source keeps the last known workers. It logs a warning when an outage begins, and
 //! the number of failed requests when it ends. If the platform is unreachable from the start, the source reports that
 //! there are no workers, so that calls fail instead of waiting. A source has at most 10,000 workers.
+//!
+//! The workers are plain servers, without `enable_cluster`, a cluster key or a second port. Clients learn the load of
+//! workers from their responses, and avoid an unresponsive worker without waiting for the platform.
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
@@ -33,8 +36,3 @@ pub use etcd::{Etcd, EtcdBuilder, EtcdRegistration, EtcdWorkers};
 pub use kubernetes::KubernetesWorkers;
 #[cfg(feature = "dns-srv")]
 pub use srv::SrvWorkers;
-
-/// Compiles the snippets of the book's chapter about this crate.
-#[cfg(all(doctest, feature = "dns-srv", feature = "etcd", feature = "kubernetes-any-version"))]
-#[doc = include_str!("../../book/src/clusters/platforms.md")]
-mod book {}

@@ -25,7 +25,15 @@ pub struct WorkerInfo {
     pub generation: u64,
     /// The name that the worker's certificate must contain, if this is not the worker's address.
     pub server_name: Option<Arc<str>>,
-    /// The worker's tags. `label`, `zone` and `capacity` have a predefined meaning. Filters can match any tag.
+    /// The worker's tags. Filters can match any tag. These tags have a predefined meaning:
+    ///
+    /// | tag | meaning |
+    /// |---|---|
+    /// | `role` | by default, a [`WorkerRegistry`](crate::WorkerRegistry) selects the nodes with `role=worker` |
+    /// | `label` | the name that [`Worker::label`](crate::Worker::label) returns; by default the id |
+    /// | `zone` | the zone for [`ZoneAware`](crate::LoadBalancingStrategy::ZoneAware) |
+    /// | `capacity` | a whole number, by default 1: see [`Worker::relative_capacity`](crate::Worker::relative_capacity) |
+    /// | `load` | set by servers with `enable_cluster`; do not set it yourself |
     pub tags: Tags,
     /// Whether the failure detector suspects the worker.
     pub suspect: bool,
@@ -68,6 +76,10 @@ impl WorkerInfo {
     ///
     /// A host name is resolved for each connection. If the target is invalid, the worker is unreachable, and the errors
     /// of calls contain the reason.
+    ///
+    /// A host name counts as one worker, whereas [`DnsWorkers`](crate::DnsWorkers) connects to each address of a name.
+    /// To display the worker, use [`target`](Self::target()) instead of [`addr`](Self::addr). Gossip carries only
+    /// addresses, and no other targets.
     pub fn from_target(id: NodeId, target: impl Into<Target>) -> Self {
         let target = target.into();
         let mut info = Self::new(id, target.socket_addr().unwrap_or(NO_ADDR));

@@ -72,6 +72,13 @@ pub trait ServerBuilderExt<I = ()> {
     /// Unless configured otherwise, gossip uses the port after the server's port, or any free port if that one is still
     /// in use after 1.5 s.
     ///
+    /// The server is not [ready](rpcnet::Server::readiness) while its machine lacks an advertised address that the
+    /// machine had at the start. Restart the server in that case.
+    ///
+    /// A director can use this method too. But `forward` needs the [`ClusterClient`](crate::ClusterClient) before the
+    /// server has started, and the node exists only afterwards. So pass the receiver of a tokio `oneshot` channel to
+    /// [`ClusterClient::new`](crate::ClusterClient::new), and send the node after the start.
+    ///
     /// ```
     /// use rpcnet::{Server, ServerConfig};
     /// use rpcnet_cluster::{ClusterConfig, ServerBuilderExt};

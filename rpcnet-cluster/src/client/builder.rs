@@ -143,7 +143,8 @@ impl<S: WorkerSource> ClusterClientBuilder<S> {
         self
     }
 
-    /// Sets the timeout for connecting to a worker, if it should be shorter than the one in the client configuration.
+    /// Sets the timeout for connecting to a worker (default: the connect timeout of the client configuration). It can
+    /// only shorten that timeout.
     ///
     /// Calls that have no other worker wait this long for one that does not answer. They also wait this long for one
     /// that refuses connections, because it may be starting. For that, the default is 2 s, and

@@ -68,6 +68,9 @@ impl ClusterChannel {
     /// Returns a channel that sends all its calls to one worker, which [`LoadBalancingStrategy::Affinity`] chooses by
     /// `key`. Channels with equal keys use the same worker, as long as it is not overloaded. Use this for workers that
     /// cache data. If the worker has no free slot, a call waits for it for a limited time.
+    ///
+    /// That wait lasts as long as the worker usually needs to start 3 calls, and at least 100 ms, but at most a quarter
+    /// of the call's timeout. If a busy worker must keep its keys, use [`to_owner_of`](Self::to_owner_of).
     #[must_use]
     pub fn with_affinity(&self, key: impl AsRef<[u8]>) -> Self {
         let key = Key::Affinity(affinity_key(key.as_ref()));
@@ -90,7 +93,11 @@ impl ClusterChannel {
     /// | is lost while it has the call | are repeated at the next or the restarted owner if they are `idempotent` |
     ///
     /// A stream of responses follows its key. When the key gets another owner, a resumable stream moves there. Any
-    /// other one has a second to complete, and then ends with [`ErrorKind::Connection`], unless its worker drains.
+    /// other stream ends 30 s later with an [`ErrorKind::Connection`] that names the new owner, and you can then call
+    /// the method again. There are two exceptions:
+    ///
+    /// - A stream with a timeout runs until its deadline, so set a timeout for a long download.
+    /// - If the owner is draining, the stream runs until the drain ends.
     ///
     /// ```
     /// # #[rpcnet::service]
@@ -128,7 +135,9 @@ impl ClusterChannel {
 
     /// Waits until a worker is connected, without a time limit.
     ///
-    /// Calls wait for the first connection attempt anyway. Use this in programs that start before their workers.
+    /// Calls wait for the first connection attempt anyway. Use this in programs that start before their workers. To
+    /// limit the wait, use `tokio::time::timeout`. If that expires, make a call: its error tells why there is no
+    /// worker.
     ///
     /// # Errors
     ///

@@ -134,6 +134,26 @@ use shared::{Handle, Shared};
 /// worker as long as necessary. It also moves when its worker drains or becomes silent, as soon as another one is
 /// available.
 ///
+/// # States of workers
+///
+/// | state | gets calls |
+/// |---|---|
+/// | alive | yes |
+/// | degraded or suspected | only if fewer than half of the workers are healthy |
+/// | draining, which means shutting down | only if there is no other worker |
+/// | failed | no, unless this node seems to have lost its gossip: see [Connections](#connections) |
+/// | left | no |
+///
+/// A failed node rejoins by itself when it responds again or restarts.
+///
+/// # Directors without workers
+///
+/// The servers that this client calls may be directors, which forward the calls. The client moves its calls away from a
+/// director that has no worker at all for the method, whatever the workers' tags are. If no director has a worker,
+/// calls wait at a director whose own client has
+/// [`with_wait_for_ready`](rpcnet::ClientConfigBuilder::with_wait_for_ready). Callers without a `ClusterClient` need a
+/// load balancer and [`add_worker_readiness_check`](rpcnet::Server::add_worker_readiness_check).
+///
 /// # Connections
 ///
 /// The client keeps one connection to each worker that matches at least one filter in use. It reconnects immediately
@@ -242,7 +262,8 @@ impl ClusterClient {
     /// [other ones](crate::DialInWorkers::with_other_directors). That cancels the calls in both directions.
     ///
     /// The worker reconnects. So first store its revocation where the function of
-    /// [`DialInWorkers::new`](crate::DialInWorkers::new) finds it.
+    /// [`DialInWorkers::new`](crate::DialInWorkers::new) finds it. Directors store no revocations themselves. The
+    /// method also succeeds if no director has the worker.
     ///
     /// # Errors
     ///

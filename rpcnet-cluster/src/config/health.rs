@@ -37,8 +37,8 @@ impl FailureDetectorConfig {
         self
     }
 
-    /// Sets a different threshold for nodes with a certain tag, such as those on a slow network. The first threshold
-    /// that matches a node applies.
+    /// Sets a different threshold for nodes with a certain tag, such as those on a slow network (default: none). The
+    /// first threshold that matches a node applies. Valid values: 1 to 100.
     #[must_use]
     pub fn with_phi_threshold_for_tag(mut self, tag: impl Into<String>, value: impl Into<String>, phi: f64) -> Self {
         self.tag_thresholds.push((tag.into(), value.into(), phi));

@@ -109,7 +109,7 @@ impl ClusterConfig {
 
 /// A builder for [`ClusterConfig`]. [`build`](Self::build) validates all settings.
 ///
-/// Most nodes need only the first row.
+/// Most nodes need only the first row. A cluster can have up to 65,536 members.
 ///
 /// | purpose | settings |
 /// |---|---|
@@ -179,12 +179,19 @@ impl ClusterConfigBuilder {
     /// Sets the address of the RPC server (default: `127.0.0.1:0`). Gossip uses the same IP address.
     ///
     /// The node does not bind this port. If the server was started with port 0, pass its `local_addr()`.
+    ///
+    /// [`enable_cluster`](crate::ServerBuilderExt::enable_cluster) sets this address for you. A node without a server
+    /// passes its IP address with port 0.
     pub fn with_server_addr(mut self, addr: impl Into<IpAndPort>) -> Self {
         self.bind_addr = addr.into();
         self
     }
 
     /// Sets the UDP port for gossip (default: the RPC port + 1, or a free one if the RPC port is 0).
+    ///
+    /// If you run several servers on one machine, leave a gap between their RPC ports, or set this port. With
+    /// [`enable_cluster`](crate::ServerBuilderExt::enable_cluster), gossip uses a free port if the default port is
+    /// still in use after 1.5 s. Other nodes may then not find this node as a seed.
     pub fn with_gossip_port(mut self, port: u16) -> Self {
         self.gossip_port = Some(port);
         self
@@ -210,7 +217,8 @@ impl ClusterConfigBuilder {
         self.with_keyring(Keyring::new(key))
     }
 
-    /// Sets the keys of a cluster during key rotation.
+    /// Sets the keys of a cluster during key rotation (default: none). A node that starts during a rotation needs both
+    /// the old and the new key.
     pub fn with_keyring(mut self, keyring: Keyring) -> Self {
         self.keyring = Some(keyring);
         self
@@ -219,17 +227,23 @@ impl ClusterConfigBuilder {
     /// Protects the node's name with a key that stays the same after a restart (default: none).
     ///
     /// `secret` consists of at least 32 secret bytes, for example the content of a file that `openssl rand -hex 32` has
-    /// created. Each node needs a secret of its own.
+    /// created. Each node needs a secret of its own. Store it where it survives restarts, which a container's own file
+    /// system does not.
     ///
     /// Without an identity key, any other holder of the cluster key can take the node's name, and receive its calls,
     /// while the node is not running. With one, members that know the node reject others with its name. After the node
     /// has failed or left, its name stays reserved for a period as long as its membership, but for at least one minute
-    /// and at most 24 hours.
+    /// and at most 24 hours. A member that joins during this period protects the name only for one minute.
     ///
     /// If the secret is lost, replaced or removed, the node cannot join during this time, and reports
-    /// [`ClusterEvent::NameTaken`](crate::ClusterEvent::NameTaken). Call
-    /// [`ClusterMembership::forget_node`](crate::ClusterMembership::forget_node) on all members, or start the node
-    /// under a new name. Nodes of earlier versions reject nodes with an identity key, so update all nodes first.
+    /// [`ClusterEvent::NameTaken`](crate::ClusterEvent::NameTaken). There are three remedies:
+    ///
+    /// - Call [`ClusterMembership::forget_node`](crate::ClusterMembership::forget_node) on all members while the node
+    ///   is not running.
+    /// - Restart all members one by one, and wait for a minute.
+    /// - Start the node under a new name.
+    ///
+    /// Nodes of earlier versions reject nodes with an identity key, so update all nodes first.
     pub fn with_identity_key(mut self, secret: impl AsRef<[u8]>) -> Self {
         self.identity_key = Some(IdentityKey::derive(secret.as_ref()));
         self
@@ -240,13 +254,17 @@ impl ClusterConfigBuilder {
     ///
     /// The node contacts them when it starts, whenever it knows no other live node, and periodically, so that a
     /// partitioned cluster merges again. Host names are resolved each time.
+    ///
+    /// A node may list itself. If no seed responds, the node keeps trying and reports no error.
     pub fn with_seeds<S: AsRef<str>>(mut self, seeds: impl IntoIterator<Item = S>) -> Self {
         self.places.override_list("seeds", &mut self.seeds);
         self.seeds.extend(seeds.into_iter().map(|seed| seed.as_ref().parse()));
         self
     }
 
-    /// Adds a tag. Setting the same name again replaces its value.
+    /// Adds a tag (default: none). Setting the same name again replaces its value. All tags together can have 8 KiB.
+    ///
+    /// [`WorkerInfo::tags`](crate::WorkerInfo::tags) lists the tags with a predefined meaning.
     pub fn with_tag(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.tags.push((name.into(), value.into()));
         self
@@ -259,13 +277,15 @@ impl ClusterConfigBuilder {
         self
     }
 
-    /// Sets the interval between rounds of gossip, each of which forwards recent changes. Valid values: 20 ms to 60 s.
+    /// Sets the interval between rounds of gossip, each of which forwards recent changes (default: set by the profile,
+    /// 200 ms with [`Profile::Lan`]). Valid values: 20 ms to 60 s.
     pub fn with_gossip_interval(mut self, interval: Duration) -> Self {
         self.timing.gossip_interval = Some(interval);
         self
     }
 
-    /// Sets how long a probe may take. Valid values: 10 ms to 60 s.
+    /// Sets how long a probe may take (default: set by the profile, 500 ms with [`Profile::Lan`]). Valid values: 10 ms
+    /// to 60 s.
     ///
     /// If the node does not respond within half of this time, other nodes are asked to probe it as well. Use several
     /// times the longest usual round-trip time.
@@ -291,14 +311,14 @@ impl ClusterConfigBuilder {
         self
     }
 
-    /// Sets how many nodes receive the changes in each round of gossip. Valid values: 1 to 16.
+    /// Sets how many nodes receive the changes in each round of gossip (default: 3). Valid values: 1 to 16.
     #[doc(alias = "with_gossip_fanout")]
     pub fn with_fanout(mut self, fanout: usize) -> Self {
         self.timing.fanout = Some(fanout);
         self
     }
 
-    /// Sets the failure detector's settings.
+    /// Sets the failure detector's settings (default: the defaults of [`FailureDetectorConfig`]).
     #[doc(alias = "with_health_check")]
     pub fn with_failure_detector(mut self, config: FailureDetectorConfig) -> Self {
         self.timing.health = config;
@@ -319,6 +339,10 @@ impl ClusterConfigBuilder {
     /// By default, a node without a key uses `ClientConfig::development()`, since nodes without a key must all be on
     /// one machine. A node with a key, or without rpcnet's feature `development`, makes no such connections by default,
     /// and uses only gossip.
+    ///
+    /// Set this in large clusters, and on every node that reads the tags of a node with more than 512 bytes of tags.
+    /// Until those tags arrive, their node matches only the empty filter. A node with a key also needs this client to
+    /// ask a [`Seed`] for its gossip address.
     pub fn with_membership_sync_client(mut self, config: rpcnet::ClientConfig) -> Self {
         self.client = Some(config);
         self

@@ -6,6 +6,15 @@ use super::Timing;
 use crate::membership::Settings;
 
 /// The kind of network and machines that a cluster runs on. Determines the default timing.
+///
+/// Use the same profile on all nodes. With the default, a node survives a pause of up to 4 s.
+///
+/// | profile | probe interval | probe timeout | gossip interval | time to refute a suspicion |
+/// |---|---|---|---|---|
+/// | `Local` | 250 ms | 150 ms | 50 ms | 0.8 to 2.5 s |
+/// | `Lan` (default) | 1 s | 500 ms | 200 ms | 3.5 to 15 s |
+/// | `Wan` | 2 s | 1.5 s | 500 ms | 5 to 30 s |
+/// | `PauseTolerant` | 1 s | 500 ms | 200 ms | 10.5 to 45 s |
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Profile {

@@ -13,7 +13,12 @@ use super::ConfigError;
 /// uses the next port, which is the default for gossip. In `gossip://host:port`, the port is the gossip port. A gossip
 /// port without `gossip://` works too, but the node tries it only after some seconds.
 ///
-/// Host names are resolved whenever the seed is used, and all their addresses are tried.
+/// The node waits up to 3 s for the server's answer. When it falls back to the default port, it joins any node there
+/// that has the same cluster key. Write `gossip://host:port` to avoid both the wait and this guess.
+///
+/// All addresses of a host name are tried. Names are resolved again every minute, and when a seed is suspected or
+/// leaves. While no seed is alive, they are resolved every second, so a cluster finds new seeds soon after DNS lists
+/// them. In a cluster of more than 8 nodes, the nodes share these frequent lookups.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Seed {
     host: String,

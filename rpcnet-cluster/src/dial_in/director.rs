@@ -49,13 +49,17 @@ use crate::{
 /// A connection registers one worker, which stays registered for as long as the connection lives, and for 1.5 s in
 /// which it can reconnect. Calls avoid it while it is silent or reconnecting, and wait if there is no other worker. The
 /// server's [`with_silence_timeout`](rpcnet::ServerConfigBuilder::with_silence_timeout) says how long it may be silent.
+/// Raise that timeout if a model can block a worker. Otherwise the worker seems silent, and its running `idempotent`
+/// calls also start on another worker.
 ///
 /// The server's interceptors see a registration for each connection, and when a worker's metadata changes. Another
 /// process can take a worker's name when the worker has disconnected, drains, or is silent for longer than its calls
-/// stay with it.
+/// stay with it. Interceptors cannot remove a connected worker: use the function of [`new`](Self::new) for that.
 ///
 /// On the connection with which it has registered, a worker cannot call a service that this server forwards, unless the
-/// `allow` of that service names the worker.
+/// `allow` of that service names the worker. Such calls fail with `PermissionDenied`.
+///
+/// All workers behind one NAT share the server's limits for one IP address.
 pub struct DialInWorkers {
     registry: Registry,
     /// The lock only keeps this type `Sync`.
@@ -98,8 +102,13 @@ impl DialInWorkers {
     /// interceptors apply to it, and see the certificate of that director. A worker always sees the certificate of its own
     /// director, so give all directors the same name.
     ///
-    /// The first calls wait until each director has answered or failed, for at most 2 s. The workers of another director
-    /// share 8 connections to it, each with the limits of its server.
+    /// If a forwarded service has an `allow`, list the directors there. The first director chooses the worker, retries
+    /// calls and resumes streams. The caller's user, deadline, cancellation and
+    /// [`executed`](rpcnet::RpcError::executed) work as they do through one director. Only directors with one of the
+    /// `names` may disconnect a worker.
+    ///
+    /// The first calls wait until each director has answered or failed, for at most 2 s. The workers of another
+    /// director share 8 connections to it, each with the limits of its server.
     ///
     /// ```no_run
     /// use rpcnet_cluster::{DialInWorkers, DnsWorkers};

@@ -44,6 +44,33 @@ use crate::{
 /// unreachable or refuses it, and logs the reason. Its server is [ready](Server::readiness) while at least one director
 /// has accepted it. When the server [shuts down](Server::shutdown), the directors send no more calls, and the calls in
 /// flight complete. [`DialInWorkers`](crate::DialInWorkers) has an example.
+///
+/// # Edge deployment
+///
+/// If devices need low latency on site, or have too much data to upload, run directors in the cloud and workers at the
+/// sites. Each worker dials in, and the director derives a tag from the worker's certificate. `channel("site=berlin")`
+/// then selects a site. A worker whose server also has a port keeps serving its site while the cloud is unreachable.
+///
+/// # Testing in memory
+///
+/// Pass this target to [`with_director`](Self::with_director) to connect without sockets. Each end states the identity
+/// that a certificate would prove, so `allow` works. tokio's paused clock works too. This needs the feature `tcp` of
+/// `rpcnet`.
+///
+/// ```
+/// use std::{future::ready, io, sync::Arc};
+///
+/// use rpcnet::{PeerIdentity, Server, Target};
+///
+/// fn in_memory(director: Arc<Server>) -> Target {
+///     let target = Target::from_streams("director", move || {
+///         let (near, far) = tokio::io::duplex(64 * 1024);
+///         let served = director.serve_stream(far, None, Some(PeerIdentity::new(["web-1"])));
+///         ready(served.map(|()| near).map_err(io::Error::other))
+///     });
+///     target.with_server_identity(PeerIdentity::new(["control"]))
+/// }
+/// ```
 #[must_use = "the worker does not dial in until `start` is called"]
 pub struct DialIn {
     name: String,
@@ -87,9 +114,21 @@ impl DialIn {
 
     /// Adds a director, or all directors behind a host name.
     ///
-    /// The name is resolved every 5 s, and after the loss of a director. The worker joins new addresses, and leaves
-    /// removed ones after their calls. If a lookup fails, it keeps its directors. An HTTP proxy resolves the name of a
-    /// WebSocket itself, so the worker then has one connection.
+    /// The worker connects to every address of the name, and each director's certificate must contain the name. The
+    /// name is resolved every 5 s, after the loss of a director, and twice a second while no director is reachable.
+    ///
+    /// | situation | the worker |
+    /// |---|---|
+    /// | an address is added | joins that director |
+    /// | an address is removed | completes that director's calls, and leaves it |
+    /// | a lookup fails | keeps its directors, and logs a warning |
+    /// | one director has two addresses | opens two connections, and counts as one worker |
+    /// | nothing has ever answered at an address, such as `::1` for `localhost` | keeps trying, and warns only if all addresses fail |
+    /// | a WebSocket goes through an HTTP proxy | opens one connection, because the proxy resolves the name |
+    ///
+    /// Behind a load balancer with one address, the worker joins only one director. Let those directors [share their
+    /// workers](crate::DialInWorkers::with_other_directors). To join all directors in Kubernetes, use a headless
+    /// service with `publishNotReadyAddresses`, so that workers also find directors that are not ready.
     pub fn with_director(mut self, target: impl Into<Target>) -> Self {
         self.directors.push(target.into());
         self

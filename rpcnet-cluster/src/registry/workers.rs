@@ -21,6 +21,9 @@ use crate::{
 /// Queries reflect the latest [`View`](crate::View). They read an immutable list, and take a lock only to replace it
 /// after a change in the cluster. Meanwhile, other threads select workers from the previous list. Cloning is cheap.
 ///
+/// Use a registry to select an address without calling it, for example to assign a worker to a client. For your own
+/// calls, prefer a [`ClusterClient`](crate::ClusterClient), which has more recent knowledge of the load.
+///
 /// The registry makes no calls itself. It knows the load that workers publish by gossip at most once a second, and the
 /// calls that are counted with [`Worker::begin_call`] or [`Worker::begin_timed_call`]. When used as the source of a
 /// [`ClusterClient`](crate::ClusterClient), it supplies the workers, and its strategy unless the client sets one.

@@ -29,6 +29,8 @@ pub use source::EtcdWorkers;
 ///
 /// rpcnet uses etcd's JSON interface, which a configuration file of etcd must enable with `enable-grpc-gateway: true`.
 /// It does not support etcd's users and roles: restrict access by client certificates or a firewall.
+///
+/// With `--client-cert-auth`, etcd's server certificate must be valid for both `serverAuth` and `clientAuth`.
 #[derive(Clone, Debug)]
 pub struct Etcd {
     client: EtcdClient,
@@ -52,7 +54,8 @@ impl Etcd {
 }
 
 impl EtcdBuilder {
-    /// Trusts the CAs in `certificates`, which have issued the members' certificates. Required for `https`.
+    /// Trusts the CAs in `certificates`, which have issued the members' certificates (default: none). Required for
+    /// `https`.
     ///
     /// `certificates` is a PEM file or PEM text (see [`Pem`]). This method may be called several times.
     pub fn with_ca_cert(mut self, certificates: impl Into<Pem>) -> Self {
@@ -62,6 +65,8 @@ impl EtcdBuilder {
 
     /// Sets the certificate and the key that identify this program to etcd, each as a PEM file or PEM text (see
     /// [`Pem`]). Files are read again for each connection, so they can be replaced while the program runs.
+    ///
+    /// By default, the program presents no certificate.
     pub fn with_cert_and_key(mut self, cert: impl Into<Pem>, key: impl Into<Pem>) -> Self {
         self.cert_and_key = Some((cert.into(), key.into()));
         self

@@ -26,7 +26,9 @@ use crate::outage::OutageLog;
 ///
 /// The entry belongs to a lease that this process renews. If the process is killed or loses its connection to etcd, the
 /// entry disappears when the lease expires. A server that [shuts down](Server::shutdown) removes its entry before it
-/// informs its clients.
+/// informs its clients. A running worker registers again if its entry is gone.
+///
+/// The entry is a JSON value. If several processes register the same name, clients see the process that started last.
 ///
 /// ```no_run
 /// use rpcnet::{Server, ServerConfig};
@@ -36,8 +38,9 @@ use crate::outage::OutageLog;
 /// # #[tokio::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let server = Server::builder(ServerConfig::development().build()?).start().await?;
-/// let etcd = Etcd::builder(["http://10.0.0.1:2379", "http://10.0.0.2:2379"]).build()?;
-/// let worker = WorkerInfo::new(NodeId::new("worker-7")?, "10.0.0.7:7443".parse()?);
+/// let etcd = Etcd::builder(["https://10.0.0.1:2379", "https://10.0.0.2:2379"]).with_ca_cert("etcd-ca.pem").build()?;
+/// let mut worker = WorkerInfo::new(NodeId::new("worker-7")?, "10.0.0.7:7443".parse()?);
+/// worker.tags = worker.tags.with("zone", "eu")?;
 /// EtcdRegistration::new(&etcd, "/greeting/workers/", worker).start(&server);
 /// # Ok(()) }
 /// ```
@@ -53,8 +56,9 @@ impl EtcdRegistration {
     /// Creates a registration at the key that consists of `prefix` and the worker's name. Clients see the worker's
     /// name, target and tags.
     ///
-    /// The query of a URL is not stored, because it may contain a secret. Clients ignore targets without TLS, which are
-    /// `ws://` and `unix:`.
+    /// To register a host name, or a target with `tcp://` or `wss://`, use [`WorkerInfo::from_target`]. The query of a
+    /// URL is not stored, because it may contain a secret. Clients ignore targets without TLS, which are `ws://` and
+    /// `unix:`.
     pub fn new(etcd: &Etcd, prefix: &str, worker: WorkerInfo) -> Self {
         let key = format!("{prefix}{}", worker.id);
         Self { client: etcd.client.clone(), key, worker, ttl: TTL }

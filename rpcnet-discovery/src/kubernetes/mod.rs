@@ -26,7 +26,8 @@ use watch::{SILENCE_MAX, Watch};
 /// | name | its name, such as `worker-7d9f-x2x5b` |
 /// | zone of the node | tag `zone` |
 ///
-/// If the API server is unreachable, the known workers are kept.
+/// If the API server is unreachable, the known workers are kept. The source needs Kubernetes 1.21 or later. It is
+/// tested with a real API server and its controller for EndpointSlices, but not in a cluster with running pods.
 ///
 /// The certificates of the workers must contain `SERVICE.NAMESPACE.svc`, unless the client has a
 /// [server name](rpcnet::ClientConfigBuilder::with_server_name).
@@ -57,7 +58,7 @@ impl KubernetesWorkers {
     /// port has no name.
     ///
     /// Clients connect to a UDP port with QUIC, and to a TCP port with `tcp://`, which requires the feature `tcp` of
-    /// the crate `rpcnet`.
+    /// the crate `rpcnet`. For a TCP port, the workers also need `with_tcp_fallback`.
     pub fn new(service: impl Into<String>, port_name: impl Into<String>) -> Self {
         let service = service.into();
         let port_name = port_name.into();
@@ -65,6 +66,9 @@ impl KubernetesWorkers {
     }
 
     /// Sets the namespace of the service (default: that of the program's pod).
+    ///
+    /// If the program runs in another namespace, add its service account to the `subjects` of the role binding in the
+    /// service's namespace.
     #[must_use]
     pub fn with_namespace(mut self, namespace: impl Into<String>) -> Self {
         self.namespace = Some(namespace.into());
@@ -75,6 +79,9 @@ impl KubernetesWorkers {
     /// the credentials to the requests.
     ///
     /// By default, the source uses the address and the service account of the program's pod.
+    ///
+    /// Outside of the Kubernetes cluster, also call [`with_namespace`](Self::with_namespace). The program must be able
+    /// to reach the pods.
     #[must_use]
     pub fn with_api_proxy(mut self, url: impl Into<String>) -> Self {
         self.api_server = Some(url.into());

@@ -76,6 +76,12 @@ impl SrvWorkers {
     }
 
     /// Sets the name servers, such as `127.0.0.1:8600` for Consul (default: the system's name servers).
+    ///
+    /// ```no_run
+    /// let workers = rpcnet_discovery::SrvWorkers::new("greeting.service.consul")?;
+    /// let workers = workers.with_name_servers(["127.0.0.1:8600".parse()?]);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     #[must_use]
     pub fn with_name_servers(mut self, addrs: impl IntoIterator<Item = SocketAddr>) -> Self {
         self.name_servers = addrs.into_iter().collect();
