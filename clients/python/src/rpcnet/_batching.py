@@ -74,6 +74,10 @@ def batched(
 
     An exception among the results is raised for its call. Raising one, or returning the wrong number of results, fails
     the calls of that batch.
+
+    The function can be plain or `async`. A call that is cancelled while it waits is left out of the batch. `weight`
+    runs on the event loop, and an exception from it fails only that call. With `delay=0.005`, a call waits up to 5 ms
+    for a full batch.
     """
     if not isinstance(max_size, int) or max_size < 1:
         raise ValueError("invalid `max_size`: use a whole number above 0")

@@ -25,7 +25,20 @@ _ITEMS_AHEAD = 64
 
 
 class BlockingClient:
-    """Like `Client`, but its calls block. Any number of threads can use it. `with` connects and closes."""
+    """Like `Client`, but its calls block. Any number of threads can use it. `with` connects and closes.
+
+    It also works with gevent. All blocking clients share one background thread. The `interceptors` are `async def`
+    functions, as for `Client`. They run on that thread's event loop with the caller's context variables, so use
+    `asyncio.to_thread` in them for work that blocks.
+
+    While the program exits:
+
+    - Calls complete in a thread that outlives the main thread, and in an `atexit` handler. Python 3.12.0 to 3.12.2
+      start no threads in `atexit`, so a call there can fail as `CANCELLED` unless the client is connected.
+    - In a `__del__` that runs while the interpreter frees its modules, a call fails at once as `CANCELLED`, and
+      `close()` does nothing. An asynchronous call fails there too if it needs a thread to connect.
+    - A call in a daemon thread is abandoned with the thread.
+    """
 
     def __init__(self, target: str, config: Config | None = None, *, interceptors: Iterable[Interceptor] = ()) -> None:
         self._client = Client(target, config, interceptors=interceptors)
@@ -99,7 +112,11 @@ async def _complete(reconnector: Reconnector, sent: Attempt) -> bytes:
 
 
 class BlockingStream(Iterator[T]):
-    """Reads the `ResponseStream` in `stream` with `with` and `for`."""
+    """Reads the `ResponseStream` in `stream` with `with` and `for`.
+
+    A read also decodes up to 64 further items that have already arrived. Leaving `with`, `close` and dropping the
+    stream all cancel the call. At the end of the stream, `next` raises `StopIteration`.
+    """
 
     def __init__(self, client: BlockingClient, stream: ResponseStream[T]) -> None:
         self._client = client

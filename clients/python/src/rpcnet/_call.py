@@ -166,7 +166,36 @@ def _invalid_argument(error: Exception) -> InvalidArgument | None:
 
 @dataclass
 class Service:
-    """Methods with their handlers. Generated code has a subclass for each service."""
+    """Methods with their handlers. Generated code has a subclass for each service.
+
+    A handler is cancelled with its call, unless the method has `no_cancel`. Handlers can fork: the child process has
+    neither the worker's connections nor its signal handlers.
+
+    A handler fails a call by raising the method's own exception. Any other exception goes to the logger `rpcnet`, and
+    reaches the caller as `INTERNAL`, without its text. That includes a `BaseExceptionGroup`, and the error of another
+    method that the handler has called. Only `SystemExit` and `KeyboardInterrupt` end the event loop.
+
+    A stream starts when its asynchronous generator first yields or waits, so a later exception fails a stream that has
+    already started. To refuse a call after an `await`, such as a lookup, write a coroutine that awaits the lookup and
+    then returns the generator.
+
+    A plain handler, which is a `def` function or generator, runs on a thread, with its `Context`:
+
+    - Without slots, up to 64 calls of each method run at once.
+    - A thread cannot be cancelled, but can check `Context.has_ended`. A generator is closed at its next `yield`.
+    - All steps of a generator run on one thread. The stream starts when the generator yields or reads a request, or
+      after 1 s.
+    - A `def` runs on the event loop instead if it wraps an `async def` with `functools.wraps`, uses the loop in its own
+      body, or is annotated with an asynchronous result such as `Awaitable`. If any other `def` returns an awaitable,
+      the awaitable runs on the loop.
+    - A `def` that returns a stream instead of yielding runs on a thread only if its result is annotated as `Iterator`,
+      `Iterable`, `Generator`, `Sequence` or `list`.
+
+    A worker's caller is the director, so a method's `allow` must list the director. `allow` checks the names in the
+    director's verified certificate, or its `uid:` on a Unix socket on Linux. With `development=True` or `ws://`, the
+    director has no name and is refused. The worker logs the first refused call of each method, with the director's
+    names.
+    """
 
     handlers: Iterable[tuple[Method[Any], Callable[..., Any]]]
 
@@ -180,14 +209,36 @@ class Origin:
 
 @dataclass
 class Context:
-    """The call that a handler serves. Until it ends, its calls inherit the deadline, priority and `propagated`."""
+    """The call that a handler serves. Until it ends, its calls inherit the deadline, priority and `propagated`.
+
+    - `metadata`: the entries of the request.
+    - `propagated`: the entries that the handler's calls inherit.
+    - `deadline`: the value of `time.monotonic` at which the handler is cancelled, or `None`.
+    - `response_metadata`: the entries to send with the response.
+    - `has_ended`: whether the call has ended. A plain handler cannot be cancelled, but can read this to stop early.
+    - `user_id`: the user that one of `Config.trusted_directors` has named, or `None`. For a director's own call, such
+      as a broadcast, it is the director's first name that matches a pattern. A call that the director forwards for an
+      anonymous caller has no user, and neither has an own call of a director with rpcnet 0.2.5 or older.
+
+    Unlike in Rust, there is no `caller` and no `draining`.
+
+    A caller cannot choose which metadata a handler passes on. `propagated` contains only:
+
+    - `traceparent`, `tracestate` and `baggage`, if the caller has marked them as propagated
+    - the names that the worker lists with `propagate_metadata`, marked or not
+    - the entries that an interceptor or the handler adds
+
+    Other marked entries are only in `metadata`, and the first call that drops such an entry logs a warning. If an
+    inherited entry does not fit into a call's metadata, that call fails as `CONFIGURATION`. The three W3C entries, and
+    other entries from `trace_calls`, are left out instead.
+    """
 
     metadata: dict[str, bytes]
-    propagated: dict[str, bytes]  # The caller's marked W3C entries, and the entries that interceptors add.
-    deadline: float | None  # The value of `time.monotonic` at which the handler is cancelled.
+    propagated: dict[str, bytes]
+    deadline: float | None
     response_metadata: dict[str, bytes | str] = field(default_factory=dict)
-    has_ended: bool = False  # A plain handler cannot be cancelled, but can read this to stop early.
-    user_id: str | None = None  # The user for whom one of `Config.trusted_directors` calls, or the director's name.
+    has_ended: bool = False
+    user_id: str | None = None
 
     def __post_init__(self) -> None:
         self._runs_to_end = False
@@ -220,7 +271,10 @@ class Context:
         timeout: float | None = None,
         user_id: str | None = None,
     ) -> Iterator["Context"]:
-        """Makes a context current in a `with` block, so that a test can call a handler. `timeout` cancels nothing."""
+        """Makes a context current in a `with` block, so that a test can call a handler. `timeout` cancels nothing.
+
+        `propagated` sets the entries that the handler's calls inherit. Read the items of a generator inside the block.
+        """
         fields, _ = read_fields(write_fields(metadata or {}, propagated), 0)
         context = Context(*read_metadata(fields), None if timeout is None else monotonic() + timeout, user_id=user_id)
         token = CURRENT.set(context)
@@ -241,7 +295,10 @@ class Context:
 
     @property
     def trace_id(self) -> str | None:
-        """The 32 hexadecimal digits of the call's trace, if it has a W3C `traceparent`."""
+        """The 32 hexadecimal digits of the call's trace, if it has a W3C `traceparent`.
+
+        This needs no OpenTelemetry. The tracebacks in the worker's log name the same id.
+        """
         entry = self.metadata.get("traceparent", b"")
         # OpenTelemetry's `inject` writes text.
         parts = _TRACEPARENT.fullmatch(entry if isinstance(entry, bytes) else str(entry).encode())

@@ -84,6 +84,18 @@ class Client(Channel):
 
     Each event loop and each forked process that uses the client gets its own connection. A client without services
     closes when it is dropped.
+
+    Retries, deadlines, backpressure and resumable streams follow the rules of Rust's `Client`. A call fails as
+    `UNKNOWN_METHOD` if it would lose data because the server has another version of the service. If a director has no
+    worker, a call fails as `NO_WORKER` without having run, but a resumable stream that has started keeps trying. The
+    logger `rpcnet` reports changes of the connection at the level `INFO`.
+
+    A call belongs to the user who started it, and is never sent as another user. If the token of a resumable stream
+    expires, the stream continues with the current `metadata`, provided that it is for the same user.
+
+    The end of `async with` calls `close()`. If a cancellation or Ctrl-C ends the block, calls in flight are not waited
+    for. A dropped client closes only after its last stream has ended. At the connection's limit of calls, calls from
+    the server wait too: no capacity is reserved for them.
     """
 
     def __init__(
@@ -123,7 +135,10 @@ class Client(Channel):
 
     @property
     def is_unauthenticated(self) -> bool:
-        """Whether the server has refused the login of the open connection."""
+        """Whether the server has refused the login of the open connection.
+
+        Public methods still work on such a connection.
+        """
         return self._links.is_unauthenticated(_running_loop())
 
     async def reconnect(self) -> None:
@@ -149,6 +164,8 @@ class Client(Channel):
         Calls that outlast `timeout` are cancelled. Without it, a call has until its deadline; handlers and calls
         without a deadline have `Config.timeout`. Resumable streams are not waited for, nor are those that the closing
         task was reading. Calls on other event loops complete without being waited for.
+
+        The streams that are not waited for fail as `CANCELLED`.
         """
         await self._close(timeout, asyncio.current_task())
 
@@ -204,6 +221,8 @@ class BaseStub(Generic[T]):
         `metadata` can be a function, which runs for each call and each resumption, and must not block. The metadata of
         responses is stored in `response_metadata`. Among calls that wait for a slot at a director, a higher
         `priority` goes first. It is between -128 and 127, and by default 0, or that of the handler's own call.
+
+        The calls of a handler inherit only some of the `propagated` entries: see `Context`.
         """
         if priority is not None:
             if not isinstance(priority, int) or priority not in _PRIORITIES:
@@ -232,4 +251,40 @@ def _merge(old: MetadataSource, added: MetadataSource, without: set[str]) -> Met
 
 
 class Stub(BaseStub[Channel]):
-    """The base class of generated clients."""
+    """The base class of generated clients.
+
+    For a trait `Numbers`, the generated module has these classes, and passes `mypy --strict`:
+
+    - `NumbersClient` makes calls through a `Client`, or through the result of `Worker.channel`.
+    - `NumbersBlockingClient` makes calls through a `BlockingClient`.
+    - `NumbersHandler` is the protocol that a class with handlers implements.
+    - `NumbersServer` wraps such a class for a `Worker`, or for the `services` of a `Client`.
+
+    Symbols in names are spelled out: the variant `<=` becomes `Op.LT_EQ`, and the field `@id` becomes `at_id`. If
+    several fields, variants or methods would get the same Python name, each gets a suffix that depends only on its own
+    name. The CLI warns if two types would get the same name.
+
+    A call encodes its arguments when it starts, so later changes to them have no effect. Calls that wait for the server
+    share a `bytes` argument of 8 KiB or more, also as a field of a struct or as one of the first items of a list. Each
+    call has its own copy of other values, such as a `bytearray`, a `str` or a NumPy array.
+
+    A stream of requests is the last argument. If it raises an exception, the call is cancelled, and the caller gets the
+    exception. A plain iterator is read on a thread, so it may block. Each request is sent before the next is taken,
+    except that requests within 1 ms share a write. So if an asynchronous generator blocks the event loop, only the
+    requests of the last millisecond are delayed. Deadlines and cancellations take effect between its items.
+
+    NumPy is required only for Rust's `Tensor<T>`, and a module without a tensor does not import it. The package's extra
+    `numpy` installs it.
+
+    - For a number or a `bool`, you can pass a NumPy scalar, such as the result of `argmax()`.
+    - For a sequence, also a nested one, you can pass a NumPy array, an `array.array`, or a `memoryview` of numbers
+      larger than a byte. A handler can return an array too. The receiver gets a `list`. mypy accepts arrays for
+      arguments and fields.
+    - For `Bytes` or `Vec<u8>`, you can pass a one-dimensional array of `uint8`. The receiver gets `bytes`.
+    - For a `Tensor<T>`, pass a NumPy array, which can be transposed, sliced or big-endian. The receiver gets a writable
+      array. Generated classes compare their arrays with `numpy.array_equal`.
+
+    Integers must keep their value when they are converted. Floats are rounded, but never to an integer or to infinity.
+    Booleans are not numbers. Prefer tensors for large arrays: an `f32` takes 5 bytes in a list and 4 in a tensor, and a
+    received list needs a Python object for each number.
+    """

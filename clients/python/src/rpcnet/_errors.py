@@ -43,9 +43,17 @@ class ErrorClass(IntEnum):
 
 @dataclass(frozen=True)
 class InvalidArgument:
-    """A value that its type has refused."""
+    """A value that its type has refused.
 
-    field: str  # The path with the names on the wire, such as `form.lines[2].email`.
+    The client, or the validation of a type on the server, can refuse a value. `field` is the path with the names on the
+    wire, such as `form.lines[2].email`, and `reason` describes the mistake.
+
+    A Python worker reports an invalid argument for a number out of range, for a malformed UUID or time, and for a
+    `ValueError` in `__post_init__`, whose text the caller sees. A missing field or a wrong type counts as another
+    version of the service instead.
+    """
+
+    field: str
     reason: str
 
     def __str__(self) -> str:
@@ -53,7 +61,11 @@ class InvalidArgument:
 
 
 class RpcError(Exception):
-    """A failed call. `executed` tells whether it is safe to repeat."""
+    """A failed call. `executed` tells whether it is safe to repeat.
+
+    `kind` is the cause. If a value was refused, `invalid_argument` names the field and the reason, and otherwise it is
+    `None`.
+    """
 
     _without_values: str | None = None  # Replaces `message` in logs and spans, if that can quote a request.
     _is_internal = False  # Whether `message` is about the inside of a server that has the error.
@@ -77,7 +89,10 @@ class RpcError(Exception):
 
 
 class ApplicationError(RpcError, Generic[E]):
-    """The handler's own error, whose value is `error`. Handlers raise it, and callers catch it."""
+    """The handler's own error, whose value is `error`. Handlers raise it, and callers catch it.
+
+    `error_class` is `None` if the error has no class. An `ErrorClass` prints as a number, so log its `name`.
+    """
 
     _received_from: str | None = None  # The method whose call has failed. To other handlers, it is any exception.
 

@@ -19,7 +19,20 @@ _REFUSALS = {
 
 
 class IncomingCall(InterceptedCall):
-    """A call, as a worker's interceptor sees it. The handler gets the same `context`."""
+    """A call, as a worker's interceptor sees it. The handler gets the same `context`.
+
+    An interceptor is an `async def` that takes this object and `proceed`. It runs on the event loop, also for a plain
+    or batched handler, after the worker has checked the user and `allow`.
+
+    - Await `proceed()` once. It returns when the handler and its stream have ended, or raises their exception. Catching
+      that exception does not make the call succeed.
+    - To refuse the call, raise an `RpcError` before `proceed()`, with the kind `UNAUTHENTICATED`, `PERMISSION_DENIED`,
+      `RESOURCE_EXHAUSTED` or `OVERLOADED`. `NO_WORKER` refuses the call as `OVERLOADED`. Any other exception counts as
+      an exception of the handler.
+    - Context variables that an interceptor sets reach the handler, also on a thread, but do not reach a batch.
+
+    To test an interceptor, pass it `IncomingCall("Greeter.greet", context)`, with a context from `Context.for_test`.
+    """
 
     def __init__(self, method: str, context: Context) -> None:
         super().__init__(method)

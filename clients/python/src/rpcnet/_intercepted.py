@@ -37,7 +37,10 @@ Proceed = Callable[[], Awaitable[None]]
 
 
 async def log_calls(call: InterceptedCall, proceed: Proceed) -> None:
-    """Logs the method, outcome and duration of each call to `rpcnet.calls`, but no values or metadata."""
+    """Logs the method, outcome and duration of each call to `rpcnet.calls`, but no values or metadata.
+
+    The level is `INFO`. This interceptor works for clients and for workers.
+    """
     start = monotonic()
 
     def log(error: BaseException | None) -> None:

@@ -17,7 +17,16 @@ A = TypeVar("A", bound=Attempt)
 
 
 class OutgoingCall(InterceptedCall):
-    """A call, as an interceptor sees it. Entries that are added to `metadata` replace those of the stub."""
+    """A call, as an interceptor sees it. Entries that are added to `metadata` replace those of the stub.
+
+    `method` is the method's name. Entries in `metadata` reach the server, and a director also passes the entries in
+    `propagated` on to its workers.
+
+    An interceptor is an `async def` that takes this object and `proceed`. It runs once around a call with all its
+    retries, and again around each resumption of a stream. `await proceed()` returns when the response has arrived or
+    the stream has started. After a failure, awaiting it again sends the call again, within the same deadline. For a
+    call with a stream of requests, it raises the same error instead.
+    """
 
     def __init__(self, method: str, target: Target | None = None) -> None:
         super().__init__(method)

@@ -20,6 +20,8 @@ def to_json(value: object, of: object = None) -> str:
     generated classes, and for lists and dicts of one.
 
     Raises `ValueError` if the value does not fit the type, or if JSON cannot represent it.
+
+    To write a value that is not a generated class, such as a tensor, pass its method as `of`.
     """
     return _write(codec_of(annotation_of(value) if of is None else of), value)
 

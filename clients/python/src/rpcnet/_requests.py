@@ -19,6 +19,8 @@ class RequestStream(AsyncIterator[T_co], Iterator[T_co]):
     """The requests of a call. An `async def` handler reads them with `async for`, and a plain one with `for`.
 
     Unlike a generator, it does not look complete after a failed or cancelled read.
+
+    A handler can use `asyncio.wait_for(anext(requests), timeout)`: the stream stays open after the timeout.
     """
 
     def __init__(

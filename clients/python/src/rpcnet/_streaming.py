@@ -37,6 +37,13 @@ class ResponseStream(AsyncIterator[T_co]):
     The iteration ends without an error only if the stream is complete. Leaving `async with`, `aclose`, cancelling the
     reading task and dropping the stream all cancel the call. `resumptions` counts the further calls that have started.
     Tasks that read the same stream take turns.
+
+    A stream stays with the event loop and the process that started it. Another loop can close the stream, but waiting
+    for an item there fails as `CONFIGURATION`. A resumable stream resumes only while a task reads it.
+
+    An unread stream buffers 1 to 4 MiB plus one message, and does not block the connection. While you read items that
+    have already arrived, the stream lets the event loop run every 10 ms. So you can do short blocking work for each
+    item, and timers, pings and other tasks continue.
     """
 
     def __init__(
@@ -71,6 +78,8 @@ class ResponseStream(AsyncIterator[T_co]):
 
         The call continues after that, and the next read gets the item. In contrast, `asyncio.wait_for` and
         `asyncio.timeout` cancel the reading task, and with it the call.
+
+        The timeout also applies while the stream starts or resumes. A timeout of 0 polls.
         """
         return await self._responses.next(asyncio.current_task(), timeout)
 

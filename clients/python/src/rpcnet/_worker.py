@@ -101,22 +101,49 @@ class _Director:
 class Worker:
     """Serves the `directors`, which have `DialInWorkers`, under a `name` that no other worker has.
 
-    A host name stands for the directors at all its addresses, and is resolved again every 5 s.
+    `directors` is one target or several, in the forms that `Client` takes. `run` serves until a signal arrives.
+    Alternatively, `async with` serves for the duration of a block. At shutdown, the calls in flight get
+    `shutdown_timeout` seconds to finish. `Service` has the rules for handlers.
 
-    `interceptors` run around each handler, including its stream. The first one is the outermost.
+    `interceptors` run around each handler, including its stream. The first is the outermost. See `IncomingCall`.
 
-    The worker keeps trying if a director is unreachable or refuses it, and logs the reason. `metadata` is sent with the
-    registrations. It can be a function, which runs for each of them, and must not block. `async with` starts the
-    worker. At its end, the calls in flight get `shutdown_timeout` to finish.
+    Registration:
+
+    - A host name stands for the directors at all its addresses, and is resolved again every 5 s.
+    - If a director is unreachable or refuses the worker, the worker logs the reason. It tries again after 50 ms to 2 s,
+      or as soon as it has reconnected. A registration lasts as long as its connection.
+    - `tags` and `metadata` are sent with each registration. `metadata` can be a function, which runs each time and must
+      not block.
+
+    Slots:
+
+    - `slots` is the number of calls and streams that run at once, for all directors together. Further calls wait at the
+      directors. A mapping has a pool of slots for each key: `"Service"`, `"Service.method"`, or a tuple of such names.
+      A handler that calls a method of its own pool can deadlock.
+    - After a cancellation, a slot stays in use until the call's plain handler, running batch or `asyncio.to_thread` has
+      ended. Other executors are not tracked. To track `to_thread`, a worker with slots wraps the loop's default
+      executor when it connects, or replaces that of uvloop.
+    - Calls that wait at the worker for a slot or a thread start in the order of their arrival, regardless of priority.
+      While callers keep giving up, the oldest call that can still finish goes first, or else the newest, so that an
+      overloaded worker keeps succeeding. The worker learns how long each method takes, and when callers cancel.
+
+    Stuck work:
+
+    - A handler is stuck if it still runs `stuck_after` seconds after its deadline, or after the end of a call without a
+      deadline. The default is 30 s. Choose more than the longest healthy computation, so that no caller's timeout
+      affects readiness.
+    - A running batch, and with it its whole pool, is stuck only when all its calls are stuck.
+    - A blocked event loop is stuck after 5 s. While the loop is blocked or the GIL is held, the worker's other calls
+      wait, and the director sends new calls elsewhere. After the director's silence timeout, the waiting calls fail. By
+      default, a Unix socket has no such timeout.
 
     `probe_address` is a host and a port for HTTP probes: `/readyz` fails unless the worker is ready, and `/livez`
-    succeeds. The reasons of a failed probe go to the log.
+    succeeds. The reasons for a failed probe go to the log.
 
-    `slots` is the number of calls that run at once, for all directors together. Further calls wait at the directors. A
-    mapping has a pool of slots for each key: `"Service"`, `"Service.method"`, or a tuple of such names.
-
-    Work is stuck if it still runs `stuck_after` seconds after its deadline, or after the end of a call without one. The
-    default is 30 s. Choose more than the longest healthy computation, so that no caller's timeout affects readiness.
+    The logger `rpcnet` reports each change of a registration at the level `INFO`. After 10 lines about one director in
+    a minute, only the latest line follows, at the end of that minute. The package's logs and spans contain neither
+    tokens nor the values of requests. For a refused request, they have the field and the kind of mistake, also within a
+    traceback. The exception itself has the whole text, which can quote the value.
     """
 
     def __init__(
@@ -213,9 +240,20 @@ class Worker:
     def channel(self, *, interceptors: Iterable[Interceptor] = ()) -> Channel:
         """Returns a channel for generated clients, to the directors that have accepted the worker.
 
-        It uses the worker's connections, and works only on the worker's event loop. While no director has accepted the
-        worker, a call waits until its deadline. Calls and streams move to another director if that is safe. Once the
-        worker shuts down, only its handlers can make calls. The `interceptors` are like those of a `Client`.
+        It uses the worker's connections. The `interceptors` are like those of a `Client`.
+
+        - Each call goes to a random director that has accepted the worker and is neither silent nor draining. While
+          there is no such director, also before the worker starts, the call waits until its deadline.
+        - Retries follow the rules of a `Client`, and can use any director. After `OVERLOADED` or `NO_WORKER`, a call
+          tries another director. After a lost connection, a call that may have run is repeated only if it is
+          idempotent. A resumable stream moves if its director is lost, silent or draining.
+        - A call keeps the user of the first connection on which it is sent. The worker's `metadata` is only for
+          registrations, so pass a token for calls to `with_options`.
+        - A director refuses a worker's calls to the services that it forwards, unless their `allow` names the worker.
+        - Once the worker shuts down, only its handlers can make calls, and nothing is repeated or resumed. Other new
+          calls, and calls that wait for a director, fail as `CANCELLED`.
+        - The channel works only on the worker's event loop, and not with blocking clients. From a thread, use
+          `asyncio.run_coroutine_threadsafe`.
         """
         return DirectorsChannel(lambda: self._accepting, self._config, interceptors)
 
@@ -263,6 +301,9 @@ class Worker:
 
         If a whole pool of slots or the event loop stays stuck for `exit_when_stuck_for` seconds, the worker shuts down
         and raises `SystemExit`. If a handler holds the process beyond `shutdown_timeout`, it ends with the status 1.
+
+        That forced exit comes 1 s after `shutdown_timeout`. Native code that hangs while it holds the GIL prevents both
+        the log and the exit, so such a worker needs a liveness probe.
         """
         limit = inf if exit_when_stuck_for is None else exit_when_stuck_for
         if isinstance(limit, bool) or not limit >= 0:

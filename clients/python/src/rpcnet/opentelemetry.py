@@ -32,7 +32,14 @@ _HEALTH_METHODS = "rpcnet.Health."
 
 
 async def trace_calls(call: IncomingCall | OutgoingCall, proceed: Proceed) -> None:
-    """An interceptor for clients and workers, which creates a span for each call and passes the trace on."""
+    """An interceptor for clients and workers, which creates a span for each call and passes the trace on.
+
+    A call's span lasts until the end of its stream, and is the parent of the handler's spans and calls. A batch has its
+    own span, which belongs to the trace of its first sampled call, and links to all its calls.
+
+    For your own instrumentation, use `propagate.extract(context.text_metadata)`. The values of `context.metadata` are
+    bytes, which `extract` refuses.
+    """
     if call.method.startswith(_HEALTH_METHODS):
         await proceed()
         return
