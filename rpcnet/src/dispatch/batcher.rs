@@ -21,6 +21,14 @@ use crate::{Slot, call::debug_fields};
 /// in their order of arrival. The function returns one output for each input, in the same order, or an error for all of
 /// them. It has no [`Context`](crate::Context), and must not call its own batcher. Clones share the batches.
 ///
+/// To fail single inputs, make each output a `Result`. Because the function sees no deadline, metadata or identity,
+/// check permissions in the handler. The error type needs `Clone` and `From<BatchError>`, which `String` and
+/// [`HandlerError`](crate::HandlerError) have.
+///
+/// A single call is not delayed, unless you set [`with_delay`](Self::with_delay). If the method has
+/// [slots](crate::ServerBuilder::slots), set at least as many as a batch has inputs, or batches never fill. With twice
+/// as many, the next batch gathers while one runs.
+///
 /// ```
 /// # #[tokio::main]
 /// # async fn main() {
@@ -161,7 +169,9 @@ where
 
     /// Limits the sum of the weights of a batch's inputs, such as their bytes or tokens (default: no limit).
     ///
-    /// `weight` runs once in each call. An input that exceeds the limit by itself runs alone. A limit of zero counts as 1.
+    /// `weight` runs once in each call. An input that exceeds the limit by itself runs alone, so refuse it in the
+    /// handler if the model cannot take it. A model that pads all inputs to the longest one needs more memory than the
+    /// sum suggests. A limit of zero counts as 1.
     #[must_use]
     pub fn with_max_weight(mut self, max_weight: usize, weight: impl Fn(&I) -> usize + Send + Sync + 'static) -> Self {
         self.weight_max = max_weight.max(1);

@@ -32,6 +32,34 @@ use serde::{Serialize, de::DeserializeOwned};
 /// assert_eq!(vector.reshape([2, 3])?, matrix);
 /// # Ok::<(), rpcnet::models::ShapeError>(())
 /// ```
+///
+/// [`new`](Self::new), [`to_vec`](Self::to_vec) and the conversions from and to `Vec<T>` copy the elements. `clone`,
+/// [`reshape`](Self::reshape), [`from_le_bytes`](Self::from_le_bytes) and [`as_le_bytes`](Self::as_le_bytes) do not.
+///
+/// # Other languages
+///
+/// All bits arrive unchanged in Rust, Python and TypeScript, and received arrays can be modified. TypeScript needs the
+/// exact class, such as `BigInt64Array` for `i64`.
+///
+/// Python and TypeScript can also send their arrays for a `Vec<f32>` or another list of numbers. Each number is then
+/// checked and encoded, and the receiver gets a list. tsc accepts a typed array for such an argument, but needs a cast
+/// for fields and results.
+///
+/// # Limits
+///
+/// - A call fails if a tensor's shape does not fit its data, or if the tensor has another element type on the wire.
+/// - The test of the schema lock reports a new element type, and a change between `Vec<T>` and `Tensor<T>`, as
+///   breaking.
+/// - Within serde's `tag`, `flatten` and `untagged`, each byte of a tensor is buffered in 32 bytes, which is also slow.
+///   Put large tensors into arguments, plain structs, or enums without these attributes.
+///
+/// # JSON
+///
+/// - JSON has no NaN and no infinity, so a JSON call fails if its tensor contains either.
+/// - To choose between the tensors of an untagged enum, add an entry such as `"dtype": "i32"`.
+/// - If an interceptor replaces a response, its JSON has `dtype` and the bytes in `data` instead of `values`. If the
+///   server lacks the feature `json`, `rpcnet call` prints that form for tensors in errors, and for tensors that are
+///   flattened, untagged or directly beside a tag.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Tensor<T> {
     shape: Vec<usize>,
