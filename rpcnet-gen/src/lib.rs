@@ -4,7 +4,24 @@
 //! their types. Each trait gets a directory with the files `mod.rs`, `client.rs`, `server.rs` and `types.rs`. The code
 //! is identical to the expansion of the macro, as both use `rpcnet-codegen`.
 //!
-//! To generate the files in a build script:
+//! Each directory is named after its trait. For `impl Accounts`, the directory is `accounts_api`, and the struct and
+//! its block are in `types.rs`. Only the services are expanded, and the code that all services share comes from macros
+//! of rpcnet. A new method only adds lines to the files, unless it takes a name that they use, such as `connect` or
+//! `C`.
+//!
+//! # The command
+//!
+//! `rpcnet-gen --input src/greeting.rpc.rs --output src/generated` writes the files. `rpcnet gen` does the same.
+//!
+//! | option | effect |
+//! |---|---|
+//! | `--check` | writes nothing, and fails with a diff if the files are outdated; use it in CI |
+//! | `--types-only` | writes only the types, for example for a crate that client and server share |
+//! | `--client-only`, `--server-only` | writes only one side; the parent module must provide the types |
+//!
+//! # In a build script
+//!
+//! Add `rpcnet-gen = { path = "../rpcnet/rpcnet-gen" }` to `[build-dependencies]`, and call this in `build.rs`:
 //!
 //! ```no_run
 //! rpcnet_gen::Builder::new()
@@ -13,6 +30,16 @@
 //!     .build()
 //!     .expect("a service definition that rpcnet-gen accepts");
 //! ```
+//!
+//! # Lints
+//!
+//! The files allow lints such as `dead_code` and `unused_imports`, because a program rarely uses all generated items.
+//! If your crate forbids one of these lints, rustc reports that the `allow` is "incompatible with previous forbid".
+//! Repeat the attribute at the top of the definition, with the names of lints instead of groups:
+//! `#![forbid(dead_code)]`. The files then do not allow this lint, and the lint reports only the items that you have
+//! written. With `unreachable_pub`, export the generated module.
+//!
+//! # Private modules
 //!
 //! | module | purpose |
 //! |---|---|
