@@ -319,7 +319,7 @@ fn table(rows: &[Change]) -> String {
 
 /// Compares the table with the one in the book.
 fn check_book(table: &str) -> Result<(), Box<dyn Error>> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../book/src/reference/schema-changes.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../book/src/evolution.md");
     let page = fs::read_to_string(&path)?;
     let start = page.find("| change |").ok_or("the page has no table")?;
     let length = page[start..].find("\n\n").ok_or("the table has no end")? + 1;
