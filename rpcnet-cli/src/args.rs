@@ -20,9 +20,23 @@ use crate::{
     sync::Synchronize,
 };
 
+const SCRIPTS_HELP: &str = r#"Scripts:
+  The exit code is 0 for success, 2 for an invalid command line, and 1 for other failures, including a negative result
+  of `probe`, `schema check` or `--check`. `call` also exits with 3, 4 or 5: see `rpcnet call --help`.
+
+  With `--format json`, an error other than an invalid command line is the last line of stderr, as JSON:
+
+    {"kind":"APPLICATION","executed":"yes","class":"NOT_FOUND","message":"the handler returned an error: 7","error":7}
+
+  `executed` says whether the handler ran: `no`, `maybe` or `yes`. `kind` and `executed` are `null` unless a call or a
+  connection has failed. `class` and `error` describe the error that the handler returned.
+
+  If the reader of a pipe exits, as `| head -1` does, `call`, `cluster watch` and `cluster events` stop their stream
+  and exit with 0. Other commands finish their work, and keep their exit code."#;
+
 /// Create rpcnet projects, and inspect running servers
 #[derive(Debug, Parser)]
-#[command(name = "rpcnet", version)]
+#[command(name = "rpcnet", version, after_long_help = SCRIPTS_HELP)]
 pub(crate) struct Args {
     #[command(subcommand)]
     pub(crate) command: Command,

@@ -29,6 +29,8 @@ use crate::{arguments, connection::ConnectionArgs, describe::describe_method, du
 ///
 /// Keeps `--concurrency` calls with the same arguments in flight on each connection. The server needs the reflection
 /// service, which `ServerBuilder::reflection` adds.
+///
+/// Uses one thread for each connection, up to the number of cores. Measure only with an optimized build of the CLI.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Bench {
     #[command(flatten)]

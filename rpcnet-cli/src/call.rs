@@ -26,6 +26,10 @@ use crate::{
 /// of a returned stream is printed as soon as it arrives. The server needs the reflection service, which
 /// `ServerBuilder::reflection` adds.
 ///
+/// Unknown arguments and fields are reported. A resumable stream continues after an outage. Ctrl-C ends the command at
+/// once, which the server sees as a lost client. Metadata and streams of requests need the feature `json` on the
+/// server.
+///
 /// If the call fails, exits with 3 if its handler has not run, with 4 if it may have run, and with 5 if it has run.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Call {

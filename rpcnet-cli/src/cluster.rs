@@ -21,6 +21,8 @@ use crate::{
 ///
 /// The command joins the cluster as a node without a server, and leaves it at the end. The key of the cluster and other
 /// settings are read from the variables `RPCNET_CLUSTER_*`, and from the file in `RPCNET_CONFIG`.
+///
+/// The command uses a free port, and ignores the settings for the node's name, identity key, tags, addresses and port.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Cluster {
     #[command(subcommand)]

@@ -25,6 +25,9 @@ pub(crate) struct List {
 /// Print the methods of services, and the types that they use
 ///
 /// The server needs the reflection service, which `ServerBuilder::reflection` adds.
+///
+/// Shows the names that are used on the wire. Without a service name, the output includes rpcnet's own services. Some
+/// types are described completely only if they derive `schemars::JsonSchema`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Describe {
     #[command(flatten)]

@@ -43,6 +43,8 @@ pub(crate) struct Import {
     types: Vec<String>,
 
     /// Write nothing; print a diff and fail if the .proto files have changed since the import
+    ///
+    /// With `--types`, fails only if the traits have changed.
     #[arg(long)]
     check: bool,
 

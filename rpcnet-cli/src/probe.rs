@@ -18,6 +18,10 @@ use crate::{
 ///
 /// Exits with 0 if it is, and with 1 otherwise. The server needs the health service, which `ServerBuilder::health`
 /// adds.
+///
+/// A busy or rate-limited server counts as alive. If one of your own readiness checks fails, the reason is in the
+/// server's log and on its admin endpoint. The probe prints that reason only if the server has the interceptor
+/// `SendErrorTexts`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Probe {
     #[command(flatten)]

@@ -28,6 +28,18 @@ use crate::output;
 /// Create certificates for servers, clients and workers, and a certificate authority (CA) if there is none
 ///
 /// NAMES are the DNS names, IP addresses or URIs of one certificate, separated by commas. No file is overwritten.
+///
+/// For a server or a worker, an address such as `wss://api.example:443/rpc` stands for its host, and `*.api.example` is
+/// a wildcard. The prefix `URI:` keeps a URL whole. Write international names in Punycode.
+///
+/// The first run creates a CA that is valid for 10 years, or longer if `--days` is longer. Later runs use that CA. To
+/// use your own CA, put it into the folder as `ca.pem` and `ca-key.pem`. Keys use ECDSA P-256, have mode 0600 on Unix,
+/// and are listed in the folder's `.gitignore`. A run that fails leaves no file.
+///
+/// `NAME.toml` has the settings for mutual TLS in Rust. Python takes the PEM files as `ca_file`, `cert_file` and
+/// `key_file`. Node takes their text as `ca`, `cert` and `key`.
+///
+/// To renew a certificate, delete the certificate and its key, and run the command again. `NAME.toml` is kept.
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("role").required(true).multiple(true), arg_required_else_help = true)]
 #[command(after_help = "Examples:
@@ -59,7 +71,7 @@ pub(crate) struct Cert {
     #[arg(long)]
     port: Option<u16>,
 
-    /// Days until the certificates expire
+    /// Days until the certificates expire; at most until an existing CA expires
     #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(u16).range(1..))]
     days: u16,
 }

@@ -24,6 +24,10 @@ use crate::{
 };
 
 /// Generate client and server code: Rust from service definitions, or another language from their descriptions
+///
+/// `gen python`, `gen typescript` and `gen proto` never replace a file that they have not written. They keep the lines
+/// above their first comment, such as a licence. The output has doc comments only if the input is a server, or a lock
+/// file with `"documented": true`.
 #[derive(Debug, clap::Args)]
 #[command(version, args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub(crate) struct Gen {

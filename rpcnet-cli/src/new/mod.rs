@@ -27,9 +27,18 @@ use crate::{
 ///
 /// The project depends on the source of rpcnet that the CLI was installed from: a folder, a commit of a Git
 /// repository, or unpacked packages.
+///
+/// The CLI finds that source in the file `.crates2.json` of `cargo install`, or else uses the folder in which it was
+/// compiled. It asks for `--path` if the source has moved, or if you installed the CLI from a Git URL and then copied
+/// it. The Python and TypeScript packages always have the version of the CLI.
+///
+/// The server has logs, health checks and reflection, and lets its calls finish after Ctrl-C or SIGTERM. The Dockerfile
+/// builds the server in release mode, into a Debian slim image.
 #[derive(Debug, clap::Args)]
 pub(crate) struct New {
     /// Name of the project and its new folder, or a path that ends with this name
+    ///
+    /// The name must be ASCII, and follow the rules of `cargo new`. If the folder exists, it must be empty.
     name: PathBuf,
 
     /// Add a Python client in the folder `python`
@@ -37,6 +46,8 @@ pub(crate) struct New {
     python: bool,
 
     /// Add a browser client in the folder `web`, with an HTTP port and an optional login
+    ///
+    /// The client uses Vite. The server gets one HTTP port for the page and its calls, and `nginx.conf` adds TLS.
     #[arg(long)]
     web: bool,
 

@@ -31,6 +31,11 @@ enum Command {
     /// Find changes that break clients of an earlier version
     ///
     /// Exits with 1 if there are any, or changes whose effect is unknown.
+    ///
+    /// The command does not read your code. In `REVISION:PATH`, the path starts at the root of the repository, so in a
+    /// workspace, write `rpcnet schema check api/schema.lock --against origin/main:api/schema.lock`.
+    ///
+    /// Tests can make the same check with `rpcnet::reflection::describe` and `ServiceDescription::breaking_changes`.
     Check(Versions),
     /// Print the differences between two versions, including compatible ones
     Diff(Versions),
@@ -40,7 +45,7 @@ enum Command {
 /// Write a description of a server's services to a file that you can commit
 ///
 /// The file has the same format as that of `#[rpcnet::service(lock = "…")]`. An existing file is replaced, even if the
-/// new version contains breaking changes.
+/// new version contains breaking changes. The new file has no doc comments.
 #[derive(Debug, clap::Args)]
 struct Lock {
     #[command(flatten)]

@@ -14,6 +14,10 @@ use crate::{
 ///
 /// The server counts the calls since it was started. Check all servers of a cluster before you remove a method. The
 /// server needs the reflection service, which `ServerBuilder::reflection` adds.
+///
+/// A caller's version is `unknown` if the client uses JSON, makes only raw calls, lacks the feature `reflection`, or
+/// has not yet sent its description of the service. The server remembers 6 other versions of a service, of up to 64 KiB
+/// each. If one connection uses several versions, its calls may be counted for any of these versions.
 #[derive(Debug, clap::Args)]
 pub(super) struct Usage {
     #[command(flatten)]

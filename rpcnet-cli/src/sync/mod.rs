@@ -22,16 +22,50 @@ use serde::Serialize;
 use self::{change::Change, outputs::Plan, project::Project, skipped::Skipped};
 use crate::output::printable;
 
+const DETAILS_HELP: &str = r#"Keys of [package.metadata.rpcnet]:
+  The command covers each package of the workspace that has this table. Paths are relative to the package.
+
+  lock       The lock file that the traits name [default: "schema.lock"]
+  test-args  The arguments with which `cargo test` builds all of these traits; only the tests of the lock file run
+             [default: ["--lib"], or ["--bins"] without a library]
+  outputs    The generated clients; without any, only the lock file is updated
+
+Keys of an output:
+  language   "python", "typescript" or "proto"
+  file       The file to generate
+  runtime    A folder for a copy of rpcnet's Python or TypeScript package [default: no copy]
+  services   The services to generate [default: all]
+  package    The Protobuf package, as for `rpcnet gen proto`
+
+Report:
+  Below each module, the report lists the types and classes whose declarations have changed (`changed_types` in JSON).
+  Check the code that uses them. Traits without `#[rpcnet::service(lock = "schema.lock")]` are reported as skipped
+  (`skipped` in JSON). If no trait has a lock file, the command fails with "no service has a lock file".
+
+Doc comments:
+  Clients get the doc comments of traits and methods if an entry of the lock file has `"documented": true`, as in a new
+  project. A changed comment then makes the lock file outdated. Comments of types also need `schemars::JsonSchema`.
+
+Edited files:
+  A module is replaced only if its first comment marks it as generated. A file in a `runtime` folder is replaced only
+  if it matches its checksum in `generated.sum`. Otherwise the command names the file, and changes no client of that
+  Cargo package.
+
+Building without the CLI:
+  In a new project, Git ignores the `runtime` folders. To build a clone without the CLI, remove `/rpcnet` from the
+  `.gitignore` files, and commit these folders."#;
+
 /// Update the lock file, the generated clients and their copies of rpcnet after a change of a service
 ///
 /// Works in any folder of a project whose Cargo.toml lists its `outputs` in the table `[package.metadata.rpcnet]`.
 #[derive(Debug, clap::Args)]
+#[command(after_long_help = DETAILS_HELP)]
 pub(crate) struct Synchronize {
-    /// Write nothing; fail if a file is outdated
+    /// Write nothing outside Cargo's build folder; fail if a file is outdated
     #[arg(long)]
     check: bool,
 
-    /// Also accept changes that break existing clients
+    /// Also accept changes that break existing clients, including a removed service
     #[arg(long, conflicts_with = "check")]
     accept_breaking: bool,
 
