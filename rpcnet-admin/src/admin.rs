@@ -74,7 +74,7 @@ impl Admin {
 
 impl AdminBuilder {
     /// Sets the address to listen on (default: the variable `RPCNET_ADMIN_ADDR`, or else `127.0.0.1:9464`).
-    /// Port 0 lets the system choose a port.
+    /// Port 0 lets the system choose a port. The variable may also be a port alone, which is then one of 127.0.0.1.
     ///
     /// Anyone who can connect can read everything, so restrict access with a firewall if this is not a loopback
     /// address.
@@ -83,20 +83,21 @@ impl AdminBuilder {
         self
     }
 
-    /// Sets the name that the dashboard shows, for example the program's name.
+    /// Sets the name that the dashboard shows, for example the program's name (default: none).
     pub fn with_name(mut self, name: impl Into<String>) -> Self {
         self.state.name = name.into();
         self
     }
 
-    /// Includes a server in the status, the dashboard and `/readyz`. Pass `server.monitor()`, which does not keep the
-    /// server running.
+    /// Includes a server in the status, the dashboard and `/readyz` (default: none). Pass `server.monitor()`, which
+    /// does not keep the server running.
     pub fn with_server(mut self, server: ServerMonitor) -> Self {
         self.state.servers.push(server);
         self
     }
 
-    /// Includes the members of a cluster in the status and the dashboard. Requires the feature `cluster`.
+    /// Includes the members of a cluster in the status and the dashboard (default: none). Requires the feature
+    /// `cluster`.
     ///
     /// The endpoint keeps `cluster`, so the node continues to run when all other clones of this handle are dropped.
     /// Call [`leave`](rpcnet_cluster::ClusterMembership::leave) to stop the node. A `ClusterServer` calls `leave` when
@@ -107,7 +108,7 @@ impl AdminBuilder {
         self
     }
 
-    /// Sets the source for `/metrics` and for the charts of the dashboard.
+    /// Sets the source for `/metrics` and for the charts of the dashboard (default: none).
     pub fn with_metrics(mut self, metrics: Metrics) -> Self {
         self.state.metrics = Some(metrics);
         self

@@ -6,7 +6,7 @@
 //! | `/livez` | 200 as long as the process responds |
 //! | `/readyz` | 200 if all servers are ready, else 503 with the reasons. Fails while a server shuts down |
 //! | `/metrics` | all metrics in the text format of Prometheus |
-//! | `/status` | calls in flight, errors, clients, outgoing connections and the cluster as JSON |
+//! | `/status` | calls in flight, errors, the cluster, and up to 100 clients and outgoing connections, as JSON |
 //!
 //! ```
 //! # mod greeting {
@@ -46,11 +46,10 @@
 //! # Security
 //!
 //! The endpoint is read-only, and has neither authentication nor encryption. It listens on 127.0.0.1, unless
-//! [`AdminBuilder::with_bind_addr`] or `RPCNET_ADMIN_ADDR` is used.
-//! On loopback, it rejects requests for other host names, because web pages
-//! could otherwise use such requests to read the endpoint's data (DNS rebinding). On other addresses, anyone who can
-//! reach the port can read it, including web pages in the browsers of your network: restrict access with a firewall or
-//! a proxy.
+//! [`AdminBuilder::with_bind_addr`] or `RPCNET_ADMIN_ADDR` is used. On loopback, it rejects requests for other host
+//! names than `localhost` and loopback addresses, because web pages could otherwise read the endpoint's data (DNS
+//! rebinding). On other addresses, anyone who can reach the port can read it, including web pages in the browsers of
+//! your network: restrict access with a firewall or a proxy.
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 

@@ -12,6 +12,32 @@
 //! let channel = connection.with_interceptor(trace_calls());
 //! # }
 //! ```
+//!
+//! # Spans
+//!
+//! A span is named after its method, and has the kind `server` or `client`.
+//!
+//! | attribute | value |
+//! |---|---|
+//! | `rpc.system.name`, `rpc.method` | `rpcnet`; the method, such as `Stock.count` |
+//! | `rpc.status_code` | `OK`, or the kind of the error |
+//! | `error.type`, `error.class` | the kind and the class of an error |
+//! | `server.address`, `server.port` | the target of a client; for a cluster, only on attempts |
+//! | `network.peer.address`, `network.peer.port` | the caller, or the server of an attempt |
+//! | `rpcnet.attempt`, `rpcnet.worker` | the number of an attempt, starting with 1, and its worker |
+//! | `error.cause` | the handler's message, for an error that the caller has caused |
+//! | `trace_id`, `span_id` | the ids, for log lines |
+//!
+//! As in OpenTelemetry's conventions for gRPC, every error fails a client's span. A server's span fails only if the
+//! server is at fault, and then has the cause in its description. Cancellations, refused credentials, rate limits,
+//! invalid requests, and errors whose class blames the caller do not fail a server's span.
+//!
+//! # Large baggage
+//!
+//! A call's metadata has at most 8,192 bytes, and the entry `baggage` gets the room that the other entries leave. Rust,
+//! Python, TypeScript and the gateways leave out the members that do not fit, so baggage never displaces the trace
+//! context or a token. The gateways, and the tracing interceptors of Rust and TypeScript, also keep 2 KiB free for the
+//! metadata that a server's interceptors add.
 
 mod entries;
 mod layer;
@@ -32,9 +58,12 @@ use tracing_opentelemetry::OpenTelemetrySpanExt;
 ///
 /// The global propagator reads and writes the calls' metadata. If the program has set none, the W3C formats of trace
 /// context and baggage are used. As an interceptor of [attempts](rpcnet::Channel::with_attempt_interceptor), it also
-/// gives each attempt a span with its number and its worker.
+/// gives each attempt a span with its number and its worker. To trace health checks too, add
+/// `.with_health_checks(true)`.
 ///
-/// With another version of `tracing-opentelemetry`, traces are not propagated, and the first call logs a warning.
+/// With another version of `tracing-opentelemetry`, each service starts its own trace, and the first call logs the
+/// warning `traces are not propagated`. A subscriber with several other layers can cause that warning too, and the
+/// filter `rpcnet_opentelemetry=off` silences it.
 pub fn trace_calls() -> TraceCalls {
     let standard = TextMapCompositePropagator::new(vec![
         Box::new(TraceContextPropagator::new()),

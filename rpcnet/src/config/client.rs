@@ -69,7 +69,8 @@ pub(crate) struct QueueLimits {
 }
 
 impl ClientConfig {
-    /// Returns a builder. Only [`with_ca_cert`](ClientConfigBuilder::with_ca_cert) is required, except in a web page.
+    /// Returns a builder. Except in a web page, it needs a trusted CA: call
+    /// [`with_ca_cert`](ClientConfigBuilder::with_ca_cert), `with_trust_domain` or `with_system_roots`.
     ///
     /// ```no_run
     /// # fn main() -> Result<(), rpcnet::ConfigError> {
@@ -267,7 +268,7 @@ impl ClientConfigBuilder {
         pub fn with_fail_fast(fail: bool) => fail_fast = fail;
 
         /// Sets how many calls may wait for a [slot](crate::ServerBuilder::slots) (default: 10,000). Further calls fail
-        /// at once with [`ErrorKind::Overloaded`](crate::ErrorKind::Overloaded).
+        /// at once with [`ErrorKind::Overloaded`](crate::ErrorKind::Overloaded). Must be at least 1.
         ///
         /// If this or the size is set, a `ClusterClient` also limits the calls that wait for a worker, or at a
         /// worker's limit of calls per connection.
@@ -277,7 +278,7 @@ impl ClientConfigBuilder {
         pub fn with_max_queued_bytes(bytes: usize) => queued_bytes_max = Some(bytes);
 
         /// Sets the interval of liveness probes while calls are in flight or streams are open, and makes these calls
-        /// fail as soon as the server is silent.
+        /// fail as soon as the server is silent (default: an adaptive interval, and calls wait).
         ///
         /// A server is silent if it acknowledges no packet for three QUIC probe timeouts (RFC 9002), and then for this
         /// interval or 200 ms, whichever is longer. A server that is slow to respond still acknowledges packets. New
@@ -294,7 +295,8 @@ impl ClientConfigBuilder {
         /// port (ICMP "port unreachable"), and the server does not respond within two probe timeouts.
         ///
         /// Takes a `Duration` from 1 ms to 24 h, or `None` to probe only at the [keep-alive
-        /// interval](Self::with_keep_alive_interval). A probe costs one small packet in each direction.
+        /// interval](Self::with_keep_alive_interval). With `None`, the client also closes the connection to a silent
+        /// server at once. A probe costs one small packet in each direction.
         pub fn with_in_flight_probe_interval(interval: impl Into<Option<Duration>>)
             => probe_interval = Some(interval.into());
 
@@ -314,7 +316,8 @@ impl ClientConfigBuilder {
     ///
     /// # Errors
     ///
-    /// Returns a [`ConfigError`] for the first invalid setting or file.
+    /// Returns a [`ConfigError`] that names the first invalid setting or file. That includes a certificate file that is
+    /// missing or invalid, a key that does not match the certificate, and an expired certificate.
     pub fn build(self) -> Result<ClientConfig, ConfigError> {
         let places = self.places.clone();
         self.validate().map_err(|error| places.locate(error))

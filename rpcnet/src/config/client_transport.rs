@@ -133,7 +133,7 @@ impl ClientConfig {
 }
 
 impl ClientConfigBuilder {
-    /// Trusts the certificates in `certificates`, and all certificates that were issued by one of them.
+    /// Trusts the certificates in `certificates`, and all certificates that were issued by one of them (default: none).
     ///
     /// `certificates` is a PEM file or PEM text (see [`Pem`]). It usually contains the certificate of the CA that
     /// issued the server's certificate. For a self-signed server, it is the server's own certificate. To replace a CA,
@@ -146,7 +146,7 @@ impl ClientConfigBuilder {
         self
     }
 
-    /// Trusts the CAs in `certificates` for the SPIFFE IDs of one trust domain, and for nothing else.
+    /// Trusts the CAs in `certificates` for the SPIFFE IDs of one trust domain, and for nothing else (default: none).
     ///
     /// `domain` is the host of the IDs, such as `prod` for `spiffe://prod/ledger`. No other CA can then issue an ID of
     /// this domain. Pass the server's ID to [`with_server_name`](Self::with_server_name).
@@ -165,7 +165,7 @@ impl ClientConfigBuilder {
         pub fn with_system_roots(trusted: bool) => transport.trusted.system_roots = trusted;
 
         /// Sets the certificate chain and private key with which the client authenticates itself, each as a PEM file or
-        /// PEM text (see [`Pem`]).
+        /// PEM text (default: none). See [`Pem`] for the format.
         ///
         /// Servers require this if they are configured using
         /// [`with_client_ca_cert`](crate::ServerConfigBuilder::with_client_ca_cert). [`build`](Self::build) reads and
@@ -182,7 +182,7 @@ impl ClientConfigBuilder {
         pub fn with_cert_and_key(certificate: impl Into<Pem>, key: impl Into<Pem>)
             => transport.identity = Some(IdentitySource::Pem(certificate.into(), key.into()));
 
-        /// Sets the identity with which the client authenticates itself.
+        /// Sets the identity with which the client authenticates itself (default: none).
         pub fn with_identity(identity: Identity) => transport.identity = Some(IdentitySource::Loaded(identity));
 
         /// Sets the DNS name, IP address or SPIFFE ID that the server's certificate must have (default: the name or

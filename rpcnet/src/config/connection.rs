@@ -222,9 +222,12 @@ macro_rules! connection_setters {
             pub fn with_silence_timeout(timeout: Duration)
                 => connection.timeout = Some(crate::config::Timeout::Silence(timeout));
 
-            /// Sets the same timeout as [`with_silence_timeout`](Self::with_silence_timeout), but lets running calls
-            /// leave a silent peer as by default. Prefer `with_silence_timeout`, unless a fast failover matters more
-            /// than work that is done twice.
+            /// Sets how long a peer may be silent before its connection is closed (default: 30 s for servers, the
+            /// server's value for clients, and no limit on Unix sockets, plugins and local streams).
+            ///
+            /// Must be between 1 ms and 24 h. This is the same timeout as that of
+            /// [`with_silence_timeout`](Self::with_silence_timeout), but running calls still leave a silent peer early.
+            /// Prefer `with_silence_timeout`, unless a fast failover matters more than work that is done twice.
             ///
             /// Clients send [keep-alive packets](Self::with_keep_alive_interval), so the server disconnects unreachable
             /// clients, but not idle ones.
@@ -232,8 +235,8 @@ macro_rules! connection_setters {
             pub fn with_idle_timeout(timeout: Duration)
                 => connection.timeout = Some(crate::config::Timeout::Idle(timeout));
 
-            /// Sets the flow control window of a connection, in bytes (default: 64 MiB for clients, 18 MiB for
-            /// servers).
+            /// Sets the flow control window of a connection, in bytes (default: 64 MiB for clients, 18 MiB for servers,
+            /// and 82 MiB for calls in both directions).
             ///
             /// Must be between 16 KiB and 4 GiB - 1. The window limits the number of unread bytes that the peer may
             /// send on all streams together. For full throughput, it must be at least the bandwidth multiplied by the
@@ -270,7 +273,11 @@ macro_rules! connection_setters {
         ///
         /// Do not enable it for messages that contain both a secret and text from an attacker who can observe the
         /// traffic. The size of such a message reveals whether the text occurs in the secret (compare CRIME and BREACH,
-        /// attacks on HTTPS).
+        /// attacks on HTTPS). Do not enable it for untrusted clients either, because a small request can expand to the
+        /// maximum message size.
+        ///
+        /// LZ4 needs little CPU time, and has an implementation in safe Rust. To measure its cost, run
+        /// `cargo run --release -p rpcnet --features compression --example compression` in rpcnet's repository.
         ///
         /// Requires the feature `compression`.
         #[cfg(feature = "compression")]
@@ -291,9 +298,9 @@ macro_rules! transport_setters {
             /// Sets the maximum packet size in bytes, including IP and UDP headers (default: 1500; on loopback 16000
             /// on Linux, and 9000 elsewhere).
             ///
-            /// Must be at least 1228. The connection discovers the packet size that the path supports (RFC 8899), so a
-            /// value that is too high only costs a few lost probes. In networks with jumbo frames, 9000 on both sides
-            /// speeds up messages of more than 1 KiB.
+            /// Must be between 1228 and 65,535. The connection discovers the packet size that the path supports
+            /// (RFC 8899), so a value that is too high only costs a few lost probes. In networks with jumbo frames,
+            /// 9000 on both sides speeds up messages of more than 1 KiB. Only QUIC uses this setting.
             pub fn with_max_mtu(mtu: u16) => connection.settings.max_mtu = Some(mtu);
 
             /// Waits for replies without sleeping, for up to `duration` at a time (default: zero, which disables it).
@@ -305,12 +312,12 @@ macro_rules! transport_setters {
             ///
             /// While it waits, the endpoint keeps a CPU core busy and blocks the thread on which it runs: a worker of
             /// the application's tokio runtime, or an [IO thread](crate::ServerConfigBuilder::with_io_threads). Do not
-            /// use it where CPU time is limited or shared, or for many concurrent calls.
+            /// use it where CPU time is limited or shared, or for many concurrent calls. Only QUIC uses this setting.
             #[doc(alias = "busy_poll")]
             pub fn with_busy_polling(duration: Duration) => connection.settings.busy_polling = duration;
 
             /// Sets the congestion control algorithm for sending (default: CUBIC if the round trip is below 2 ms or the
-            /// network is simulated, and otherwise BBR). The peer may use a different one.
+            /// network is simulated, and otherwise BBR). The peer may use a different one. Only QUIC uses this setting.
             pub fn with_congestion_controller(controller: crate::CongestionController)
                 => connection.settings.congestion_controller = Some(controller);
 
@@ -346,7 +353,7 @@ macro_rules! transport_setters {
             pub fn with_certificate_reload_interval(interval: impl Into<Option<Duration>>)
                 => connection.settings.certificate_reload_interval = interval.into();
 
-            /// Uses the simulated network of [turmoil](https://docs.rs/turmoil/0.7) instead of the system's network.
+            /// Uses the simulated network of [turmoil](https://docs.rs/turmoil/0.7) (default: the system's network).
             /// Client and server must both use it, and run on hosts of the simulation.
             ///
             /// Everything runs on the runtime of the simulated host and in its virtual time, without IO threads.

@@ -132,7 +132,8 @@ impl ServerConfigBuilder {
         pub fn with_proxy_protocol_from(balancers: impl IntoIterator<Item = impl Into<String>>)
             => listeners.proxy_protocol_from = balancers.into_iter().map(Into::into).collect();
 
-        /// Listens on a Unix socket as well, without TLS. Requires the feature `tcp`, and is not available on Windows.
+        /// Listens on a Unix socket as well, without TLS (default: none). Requires the feature `tcp`, and is not
+        /// available on Windows.
         ///
         /// The permissions of the file and its directory decide who can connect. Without a
         /// [mode](Self::with_unix_socket_mode), the process's umask applies, which usually admits only its own user. A
@@ -158,12 +159,13 @@ impl ServerConfigBuilder {
         /// Sets the permissions of the file of [`with_unix_socket`](Self::with_unix_socket), such as `0o660` to admit its
         /// group (default: those of the replaced file, or the umask's). Requires the feature `tcp`.
         ///
-        /// A client needs the permission to write. The mode applies before any client can connect.
+        /// Must be at most `0o777`. A client needs the permission to write. The mode applies before any client can
+        /// connect.
         pub fn with_unix_socket_mode(mode: u32) => listeners.unix_socket_mode = Some(mode);
     }
 
-    /// Serves TLS on a TCP socket that listens already, such as one from systemd's socket activation. Requires the
-    /// feature `tcp`.
+    /// Serves TLS on a TCP socket that listens already, such as one from systemd's socket activation (default: none).
+    /// Requires a certificate and the feature `tcp`.
     ///
     /// The server binds no port itself, and has no QUIC, as with [`with_tcp_only`](Self::with_tcp_only). Each call adds a
     /// socket, and the last one is the server's address. Only one server can start with this configuration.
@@ -176,7 +178,7 @@ impl ServerConfigBuilder {
     }
 
     /// Serves on a Unix socket that listens already, such as one from systemd's socket activation, which the crate
-    /// `listenfd` returns. Requires the feature `tcp`.
+    /// `listenfd` returns (default: none). Requires the feature `tcp`.
     ///
     /// It replaces [`with_unix_socket`](Self::with_unix_socket) and its mode, and the server does not touch its file. Each
     /// call adds a socket. Only one server can start with this configuration.

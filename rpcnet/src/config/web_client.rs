@@ -33,8 +33,8 @@ pub(crate) struct WebClientSettings {
 }
 
 impl ClientConfigBuilder {
-    /// Adds a header to the HTTP request that opens a WebSocket, for a proxy or a gateway in front of the server.
-    /// Requires the feature `websocket`.
+    /// Adds a header to the HTTP request that opens a WebSocket, for a proxy or a gateway in front of the server
+    /// (default: only `User-Agent`). You can add up to 64 headers. Requires the feature `websocket`.
     ///
     /// Handlers do not see these headers. `User-Agent` replaces the default, `rpcnet/` and the version. The headers of
     /// the handshake itself, such as `Host` and `Upgrade`, cannot be set. Values never appear in errors or logs, but
@@ -51,8 +51,8 @@ impl ClientConfigBuilder {
         self
     }
 
-    /// Sets the HTTP proxy for `ws://` and `wss://` targets, or `None` for direct connections. Requires the feature
-    /// `websocket`.
+    /// Sets the HTTP proxy for `ws://` and `wss://` targets, or `None` for direct connections (default: the proxy in
+    /// `HTTPS_PROXY` and similar variables). Requires the feature `websocket`.
     ///
     /// The URL is `http://host:port` or `http://user:password@host:port`. The client asks the proxy for a tunnel, and
     /// the proxy resolves the server's name. TLS still ends at the server.

@@ -129,6 +129,33 @@ impl ServerShared {
 ///
 /// Dropping it stops the server, like [`Server::shutdown_now`].
 ///
+/// # Stopping
+///
+/// These methods stop the server, and tell clients to send new calls over another connection:
+///
+/// | method | calls in flight |
+/// |---|---|
+/// | [`shutdown`](Server::shutdown) | complete, or are cancelled at the timeout; [`ShutdownOutcome`] tells which |
+/// | [`shutdown_on_signal`](Server::shutdown_on_signal) | end as with `shutdown`, which starts at SIGTERM or Ctrl-C |
+/// | [`shutdown_now`](Server::shutdown_now) | are cancelled |
+/// | [`start_draining`](Server::start_draining), then [`wait_for_in_flight`](Server::wait_for_in_flight) | complete, without a timeout |
+///
+/// # Kernel settings
+///
+/// | Linux setting | value | reason |
+/// |---|---|---|
+/// | `net.core.rmem_max`, on the host | 4194304 | one large message overflows the default receive buffer of 208 KiB |
+/// | `unres_qlen_bytes` under `net.ipv4.neigh.default` and `net.ipv6.neigh.default` | 4096 | otherwise, replies to unused addresses of the local network can fill the send buffer for seconds |
+/// | `net.netfilter.nf_conntrack_max` | enough for all connections, unless a rule has `notrack` | connection tracking also counts UDP |
+/// | `LimitNOFILE` or `ulimit -n` | above the sum of the following sockets | each socket takes a file descriptor |
+///
+/// | part of the program | sockets |
+/// |---|---|
+/// | a server, over QUIC | 1 for each [endpoint](crate::ServerConfigBuilder::with_io_threads), and up to 4 with hand-overs |
+/// | a server, over other transports | 1 for each connection |
+/// | a `ClusterClient` | up to 2 for each worker, plus 24: 1,024 for 500 workers |
+/// | any other client | up to 10: 1 for each connection, and more for each address of a server that does not answer |
+///
 /// # Handlers
 ///
 /// Connections and handlers run on the runtime on which [`ServerBuilder::start`] was called, which must exist for as
@@ -155,7 +182,7 @@ impl ServerShared {
 /// If a handler that was fast does block, the other calls of its connection or IO thread are delayed until it returns,
 /// and its method then counts as slow for a while. Connections stay open, because another thread shows signs of life
 /// meanwhile, on an IO thread for up to 30 s. The server logs a warning if all its threads for connections are blocked
-/// for 100 ms or more.
+/// for 100 ms or more. One thread for each process looks for handlers that hang, every 2 s.
 ///
 /// ```
 /// # mod greeting {

@@ -5,7 +5,12 @@
 //! [`record_metrics`](crate::ServerMonitor::record_metrics). The book lists all metrics.
 //!
 //! Any recorder for the `metrics` crate works. Install it before the first call, because each method looks up its
-//! metrics only once. `rpcnet-admin` provides a recorder for Prometheus, an HTTP endpoint and a dashboard.
+//! metrics only once. `rpcnet-admin` provides a recorder for Prometheus, an HTTP endpoint and a dashboard. Its
+//! histograms need constant memory, while `metrics-exporter-prometheus` stores each value until the next export.
+//!
+//! The number of time series is bounded. The label `rpc.method` is always a method that the program defines. The label
+//! `route` can come from requests, so a process has at most 64 routes, and reports further routes as `_OTHER`. The last
+//! 32 values are reserved for routes that have a worker with slots.
 //!
 //! ```
 //! # mod greeting {

@@ -24,6 +24,7 @@ impl ClientConfig {
     /// # Errors
     ///
     /// Returns [`ConfigError::Setting`] if the file can't be read, a key is unknown, or a value has the wrong type.
+    /// [`ServerConfig::from_file`](crate::ServerConfig::from_file) has the exact rules.
     pub fn from_file(path: impl AsRef<Path>) -> Result<ClientConfigBuilder, ConfigError> {
         load(&Input::from_file(path.as_ref())?)
     }

@@ -7,9 +7,12 @@ impl ServerConfig {
     /// Returns a builder like [`from_env`](Self::from_env), for a server that also starts without any settings.
     ///
     /// The server is in [development mode](Self::development), unless there is a settings file, or a variable sets
-    /// `cert`, `development` or `without_tls`. By default, it listens on `bind_addr` or else `default_addr`, for QUIC, and
-    /// with the feature `tcp` also for TCP. With `without_tls` and the feature `websocket`, it listens there for WebSocket instead,
-    /// unless the settings name a listener. Requires the features `config` and `development`.
+    /// `cert`, `development` or `without_tls`. The key `development` overrides this choice. Requires the features
+    /// `config` and `development`.
+    ///
+    /// The server listens on `bind_addr`, or else on `default_addr`. It listens for QUIC, and with the feature `tcp`
+    /// also for TCP, unless `tcp_fallback` is `false`. With `without_tls = true` and the feature `websocket`, it
+    /// listens there for WebSocket instead, unless `plaintext_websocket` or `unix_socket` is set.
     ///
     /// ```no_run
     /// # fn main() -> Result<(), rpcnet::ConfigError> {

@@ -26,7 +26,35 @@ impl ServerConfig {
     ///
     /// # Errors
     ///
-    /// Returns [`ConfigError::Setting`] if the file can't be read, a key is unknown, or a value has the wrong type.
+    /// Returns [`ConfigError::Setting`] if the file can't be read, a key or variable is unknown, or a value has the
+    /// wrong type. The error names the line or the variable. These are errors too:
+    ///
+    /// - A key outside any table, and a table whose name is one typo away from one of rpcnet's, such as `[sever]`.
+    ///   Other tables are ignored. Of rpcnet's four tables, only the loaded table is checked.
+    /// - An empty value, except for a cluster's `seeds` and `tags`, so that it never turns a protection off.
+    /// - A file that is not UTF-8, or is larger than 16 MiB. A byte order mark is allowed. These rules apply to all
+    ///   files that rpcnet and its tools read, but the file of a node's `identity_key` may contain any bytes.
+    ///
+    /// Errors never contain a secret. They omit the path of a missing key file unless it has an extension such as
+    /// `.pem`, because the value may be the key itself.
+    ///
+    /// # Values in variables
+    ///
+    /// Quotes around a value are removed. Commas separate the elements of a list, and spaces also separate names and
+    /// addresses. A certificate or key is a path or PEM text, whose line breaks may be written as `\n`.
+    ///
+    /// # Mistyped values
+    ///
+    /// Builders report these mistakes with a correction, also if the value comes from code:
+    ///
+    /// | setting | mistyped | write |
+    /// |---|---|---|
+    /// | a path | `unix:///run/rpc.sock`, `file:///etc/ca.pem`, `~/ca.pem` | `/run/rpc.sock`, `/etc/ca.pem`, the full path |
+    /// | an origin | `wss://app.example`, `app.example`, `https://app.example/shop` | the site's origin: `https://app.example` |
+    /// | a gateway's host name | `https://api.example`, `api.example:8080` | `api.example` |
+    ///
+    /// A path is an error when its file cannot be read or its socket cannot be bound. `unix:rpc.sock` is only a
+    /// warning, and creates a socket with exactly that name.
     pub fn from_file(path: impl AsRef<Path>) -> Result<ServerConfigBuilder, ConfigError> {
         load(&Input::from_file(path.as_ref())?)
     }
