@@ -1,9 +1,9 @@
 //! Checks the pages of the book and of `docs/`: their links, snippets and commands, the list of chapters, and the
-//! reference.
+//! documentation of settings.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs, io,
+    fs, io, mem,
     path::{Path, PathBuf},
 };
 
@@ -131,7 +131,7 @@ fn copies_of_code_from_chapters_are_up_to_date() -> io::Result<()> {
     for (chapter, file) in [
         ("rpcnet-cli/templates/src/lib.rs", "book/tests/greeting.rs"),
         ("book/src/clusters/overview.md", "book/tests/compute.rs"),
-        ("book/src/macro.md", "ui-tests/fail/not_async.stderr"),
+        ("book/src/services.md", "ui-tests/fail/not_async.stderr"),
     ] {
         let text = fs::read_to_string(root().join(chapter))?;
         let code = fs::read_to_string(root().join(file))?;
@@ -158,54 +158,89 @@ fn the_ratios_of_the_readme_are_medians_of_the_benchmarks() -> io::Result<()> {
     Ok(())
 }
 
+/// The tables of `rpcnet.toml`, each with the files of its builder.
+const SECTIONS: [(&str, &[&str]); 4] = [
+    ("server", SERVER_BUILDER),
+    ("client", CLIENT_BUILDER),
+    ("cluster", &["rpcnet-cluster/src/config/health.rs", "rpcnet-cluster/src/config/mod.rs"]),
+    ("cluster_client", &["rpcnet-cluster/src/client/builder.rs"]),
+];
+
+const SERVER_BUILDER: &[&str] = &[
+    "rpcnet/src/config/connection.rs",
+    "rpcnet/src/config/listeners.rs",
+    "rpcnet/src/config/server.rs",
+    "rpcnet/src/config/web.rs",
+];
+
+const CLIENT_BUILDER: &[&str] = &[
+    "rpcnet/src/config/client.rs",
+    "rpcnet/src/config/client_transport.rs",
+    "rpcnet/src/config/connection.rs",
+    "rpcnet/src/config/web_client.rs",
+];
+
+/// The builders that `rpcnet.toml` does not configure.
+const OTHER_BUILDERS: &[&str] = &[
+    "rpcnet-admin/src/admin.rs",
+    "rpcnet-cluster/src/discovery/dns.rs",
+    "rpcnet-discovery/src/etcd/mod.rs",
+    "rpcnet-discovery/src/etcd/registration.rs",
+    "rpcnet-discovery/src/kubernetes/mod.rs",
+    "rpcnet-discovery/src/srv/mod.rs",
+    "rpcnet-grpc/src/builder.rs",
+    "rpcnet-http/src/gateway.rs",
+];
+
+/// The book leaves most settings to rustdoc. `testing/compatibility/api` lists the defaults that are written this way.
 #[test]
-fn the_reference_has_every_setting() -> io::Result<()> {
-    let reference = fs::read_to_string(root().join("book/src/reference.md"))?;
-    let builders = [
-        "rpcnet/src/config/client.rs",
-        "rpcnet/src/config/client_transport.rs",
-        "rpcnet/src/config/connection.rs",
-        "rpcnet/src/config/server.rs",
-        "rpcnet-cluster/src/client/builder.rs",
-        "rpcnet-cluster/src/config/health.rs",
-        "rpcnet-cluster/src/config/mod.rs",
-        "rpcnet-discovery/src/etcd/mod.rs",
-        "rpcnet-discovery/src/etcd/registration.rs",
-        "rpcnet-discovery/src/kubernetes/mod.rs",
-        "rpcnet-discovery/src/srv/mod.rs",
-    ];
+fn every_setting_documents_its_default() -> io::Result<()> {
+    let builders: BTreeSet<_> = SECTIONS.iter().flat_map(|(_, files)| *files).chain(OTHER_BUILDERS).collect();
+    let mut missing = Vec::new();
     for builder in builders {
-        let source = fs::read_to_string(root().join(builder))?;
-        let settings =
-            source.lines().filter_map(|line| line.trim().strip_prefix("pub fn with_")?.split(['(', '<']).next());
-        for setting in settings {
-            assert!(
-                reference.contains(&format!("`with_{setting}`")),
-                "the reference lacks `with_{setting}` of {builder}"
-            );
-        }
+        let settings = settings(&[builder])?;
+        assert!(!settings.is_empty(), "no settings were found in {builder}");
+        let lacking = settings.iter().filter(|(_, documentation)| default(documentation).is_none());
+        missing.extend(lacking.map(|(name, _)| format!("{builder}: with_{name}")));
     }
+    assert!(missing.is_empty(), "add `(default: …)` to the documentation of:\n{}", missing.join("\n"));
     Ok(())
 }
 
-/// Compares the settings in the reference with the keys in the example `rpcnet.toml`. The unit tests of the crates
-/// check that the example has every key.
 #[test]
-fn the_reference_and_the_example_have_the_same_settings() -> io::Result<()> {
+fn the_reference_agrees_with_the_builders() -> io::Result<()> {
     let reference = fs::read_to_string(root().join("book/src/reference.md"))?;
-    let example = fs::read_to_string(root().join("book/src/rpcnet.toml"))?;
-    let chapters = |names: &[&str]| -> BTreeSet<String> {
-        let chapters = reference.split("\n## ").filter(|chapter| names.iter().any(|name| chapter.starts_with(name)));
-        let rows = chapters.flat_map(str::lines).filter_map(|row| row.strip_prefix("| `with_")?.split_once(" | "));
-        rows.flat_map(|(settings, _)| settings.split("`, `with_").map(key)).flatten().collect()
+    let numbers = |text: &str| -> BTreeSet<String> {
+        let text = text.replace(',', "");
+        text.split(|char: char| !char.is_ascii_digit()).filter(|part| !part.is_empty()).map(str::to_owned).collect()
     };
-    let sections = [
-        ("server", chapters(&["Servers\n", "Connections\n"])),
-        ("client", chapters(&["Clients\n", "Connections\n"])),
-        ("cluster", chapters(&["Cluster nodes\n"])),
-        ("cluster_client", chapters(&["Cluster clients\n"])),
-    ];
-    for (section, mut expected) in sections {
+    for (heading, builder) in [("Servers\n", SERVER_BUILDER), ("Clients\n", CLIENT_BUILDER)] {
+        let settings = settings(builder)?;
+        let section = reference.split("\n## ").find(|section| section.starts_with(heading)).unwrap_or_default();
+        let rows = section.lines().filter_map(|row| row.strip_prefix("| `with_")?.split_once("` | "));
+        assert!(rows.clone().count() > 5, "too few settings were found under {heading}");
+        for (name, cells) in rows {
+            let stated = cells.split(" | ").next().unwrap_or_default();
+            let documented = settings.get(name).and_then(|documentation| default(documentation));
+            assert!(
+                documented.is_some_and(|documented| numbers(stated).is_subset(&numbers(documented))),
+                "`with_{name}` has the default {stated:?} in the reference, but {documented:?} in its builder"
+            );
+        }
+    }
+    let known = settings(&[SERVER_BUILDER, CLIENT_BUILDER].concat())?;
+    let named = reference.split("`with_").skip(1).filter_map(|rest| rest.split(['`', '(']).next());
+    let unknown: Vec<_> = named.filter(|name| !name.is_empty() && !known.contains_key(*name)).collect();
+    assert!(unknown.is_empty(), "the reference names settings that do not exist: {unknown:?}");
+    Ok(())
+}
+
+/// The unit tests of the crates check that the example has every key that they load.
+#[test]
+fn the_example_has_the_settings_of_the_builders() -> io::Result<()> {
+    let example = fs::read_to_string(root().join("book/src/rpcnet.toml"))?;
+    for (section, builder) in SECTIONS {
+        let mut expected: BTreeSet<_> = settings(builder)?.keys().filter_map(|setting| key(setting)).collect();
         let keys = example.split("\n[").find_map(|table| table.strip_prefix(&format!("{section}]")));
         let keys = keys.unwrap_or_default().lines().filter_map(|line| line.split_once(" = "));
         let keys: BTreeSet<_> =
@@ -214,16 +249,40 @@ fn the_reference_and_the_example_have_the_same_settings() -> io::Result<()> {
             expected.extend(["cert".to_owned(), "key".to_owned()]);
         }
         assert!(expected.len() > 8, "only {} settings were found for [{section}]", expected.len());
-        assert_eq!(keys, expected, "the example and the reference differ in [{section}]");
+        assert_eq!(keys, expected, "the example and the builder differ in [{section}]");
     }
     Ok(())
 }
 
-/// Returns the key of a setting in `rpcnet.toml`, or `None` if the setting takes a value that only code can create.
+/// Returns the names of the `with_` methods in `files`, without that prefix, each with its documentation on one line.
+fn settings(files: &[&str]) -> io::Result<BTreeMap<String, String>> {
+    let mut found = BTreeMap::new();
+    for file in files {
+        let mut documentation = String::new();
+        for line in fs::read_to_string(root().join(file))?.lines().map(str::trim) {
+            if let Some(text) = line.strip_prefix("///") {
+                documentation.push_str(text);
+            } else if let Some(name) = line.strip_prefix("pub fn with_").and_then(|rest| rest.split(['(', '<']).next())
+            {
+                found.insert(name.to_owned(), mem::take(&mut documentation));
+            } else if !line.starts_with("#[") {
+                documentation.clear();
+            }
+        }
+    }
+    Ok(found)
+}
+
+/// Returns the text of `(default: …)`, up to the first closing parenthesis.
+fn default(documentation: &str) -> Option<&str> {
+    Some(documentation.split_once("(default: ")?.1.split_once(')')?.0)
+}
+
+/// Returns the key of a setting in `rpcnet.toml`, or `None` if only code can set it.
 fn key(setting: &str) -> Option<String> {
-    match setting.trim_end_matches('`') {
+    match setting {
         "identity" | "membership_sync_client" | "failure_detector" | "observer" | "simulated_network" => None,
-        "unix_listener" | "tcp_listener" => None,
+        "unix_listener" | "tcp_listener" | "development_origins" => None,
         name @ ("tag" | "trust_domain" | "client_trust_domain" | "websocket_header") => Some(format!("{name}s")),
         name => Some(name.to_owned()),
     }

@@ -12,22 +12,8 @@ import python_api
 import rust_api
 
 LISTINGS = Path("testing/compatibility/listing")
-SETTINGS = Path("book/src/reference.md")
 # Only the two gateways use this crate.
 INTERNAL_CRATES = {"rpcnet-gateway"}
-
-
-def documented_defaults() -> Iterator[str]:
-    """Yields each setting of the reference with its section and default."""
-    section = ""
-    header: list[str] = []
-    for line in SETTINGS.read_text().splitlines():
-        cells = [cell.strip() for cell in line.split("|")[1:]] if line.startswith("|") else []
-        header = (header or cells) if cells else []
-        if line.startswith("## "):
-            section = line.removeprefix("## ")
-        elif header[1:2] == ["default"] and cells[0].startswith("`") and cells[1]:
-            yield f"{section}: {cells[0]} = {cells[1]}"
 
 
 def published_libraries() -> Iterator[dict[str, Any]]:
@@ -39,10 +25,12 @@ def published_libraries() -> Iterator[dict[str, Any]]:
 
 
 def current_listings(documentation: Path) -> dict[Path, set[str]]:
-    listings = {"defaults": documented_defaults(), "python": python_api.lines(Path("clients/python/src/rpcnet"))}
+    listings = {"defaults": set(), "python": set(python_api.lines(Path("clients/python/src/rpcnet")))}
     for package in published_libraries():
-        listings[package["name"]] = rust_api.lines(package["name"], Path(package["manifest_path"]), documentation)
-    return {LISTINGS / f"{name}.txt": set(lines) for name, lines in listings.items()}
+        crate = package["name"]
+        listings[crate] = set(rust_api.lines(crate, Path(package["manifest_path"]), documentation))
+        listings["defaults"].update(rust_api.documented_defaults(crate, documentation))
+    return {LISTINGS / f"{name}.txt": lines for name, lines in listings.items()}
 
 
 def read(file: Path) -> set[str]:

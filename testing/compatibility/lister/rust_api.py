@@ -1,6 +1,7 @@
 """Lists a crate's API with one fact on each line. cargo-public-api writes the signatures."""
 
 import json
+import re
 import subprocess
 import tempfile
 import tomllib
@@ -20,7 +21,7 @@ def lines(crate: str, manifest: Path, documentation: Path) -> Iterator[str]:
     yield from (f"feature {crate}/{name}" for name in features.keys() - INTERNAL_FEATURES)
     yield from (f"default feature {crate}/{name}" for name in features.get("default", []))
 
-    document = json.loads((documentation / f"{crate.replace('-', '_')}.json").read_text())
+    document = read_document(crate, documentation)
     index: dict[str, Item] = document["index"]
     for item in index.values():
         remove_internal_members(item, index)
@@ -35,6 +36,25 @@ def lines(crate: str, manifest: Path, documentation: Path) -> Iterator[str]:
         output = subprocess.check_output(command, text=True)
     # A negative impl promises nothing.
     yield from (line for line in output.splitlines() if not (line.startswith("impl") and " !" in line))
+
+
+def documented_defaults(crate: str, documentation: Path) -> Iterator[str]:
+    """Yields each `with_` method whose documentation has `(default: …)`, as book/tests/pages.rs requires."""
+    index: dict[str, Item] = read_document(crate, documentation)["index"]
+    for item in index.values():
+        match item["inner"]:
+            case {"impl": {"trait": None, "for": {"resolved_path": {"path": path}}, "items": members}}:
+                for method in (index[str(member)] for member in members if str(member) in index):
+                    # Apart from links and `()`, the first closing parenthesis ends the default.
+                    text = re.sub(r"\[([^]]*)]\([^)]*\)", r"\1", " ".join((method["docs"] or "").split()))
+                    default = re.search(r"\(default: ((?:\(\)|[^)])*)\)", text)
+                    if default and method["name"].startswith("with_") and not is_internal(method, index):
+                        yield f"{crate}: {path.split('::')[-1]}::{method['name']} = {default[1]}"
+
+
+def read_document(crate: str, documentation: Path) -> Item:
+    document: Item = json.loads((documentation / f"{crate.replace('-', '_')}.json").read_text())
+    return document
 
 
 def is_internal(item: Item, index: dict[str, Item]) -> bool:
