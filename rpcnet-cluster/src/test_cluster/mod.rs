@@ -52,6 +52,9 @@ pub type TestResult = Result<(), Box<dyn std::error::Error>>;
 /// The test runs on the host `test`, which is a member of the cluster without a server. Each host has its own runtime,
 /// on which tokio's timers use the virtual time. The system's sockets are not available there.
 ///
+/// If your handlers need real sockets, start ordinary nodes in one process instead, with `Profile::Local`, which
+/// detects failures faster than the default profile.
+///
 /// # Seeds
 ///
 /// Each run has a random seed, which a failure prints. `TEST_CLUSTER_SEED` in the environment repeats the run, with the
@@ -62,8 +65,13 @@ pub type TestResult = Result<(), Box<dyn std::error::Error>>;
 /// rustflags = ["--cfg", "tokio_unstable"]
 /// ```
 ///
-/// With that flag, a panic in a spawned task fails the test. The seed does not cover your own random numbers, threads,
-/// real clocks, or the order of your hash maps.
+/// The variable `RUSTFLAGS` replaces that setting, so add the flag there if you set the variable. To use one seed for
+/// all runs, set `TEST_CLUSTER_SEED` in the table `[env]` of that file, or call [`TestClusterBuilder::with_seed`].
+///
+/// With the flag, a panic in a task that your code has spawned fails the test. A handler's panic only fails its call.
+///
+/// The seed does not cover your own random numbers, certificates, real clocks, threads (including `spawn_blocking`), or
+/// the order of your hash maps. After a change of the code, the same seed gives another run.
 ///
 /// # Panics
 ///

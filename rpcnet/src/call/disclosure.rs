@@ -15,7 +15,7 @@ use crate::{RpcError, sys::LogLimit, wire::Status};
 /// | the methods for which an expired call's handler was waiting | only the durations |
 /// | the names and reasons of failed [readiness checks](crate::Server::add_readiness_check) | a fixed text |
 ///
-/// The server still logs these texts. A panic's text is never sent.
+/// The server still logs these texts. A panic's text is never sent. Clients and the schema lock need no change.
 ///
 /// Such texts may contain paths, queries and personal data, and a caller may pass them on. So use this only if you
 /// trust all callers, including gateways' clients. To select callers, add this value to their calls instead:

@@ -27,8 +27,9 @@ use crate::{
 /// | of the handler's [stream of requests](crate::Streaming) | `Invalid`; `Unavailable` if the server lacks memory | the reason |
 /// | any other: of a nested call, `io::Error`, `anyhow::Error`, a text | `Internal` | a fixed text |
 ///
-/// The server logs such an unexpected error with its sources when it sends it. In each case, the caller learns that the
-/// handler has run.
+/// The server logs such an unexpected error with its sources when it sends it, and suppresses repeated lines. In each
+/// case, the caller learns that the handler has run. With [`SendErrorTexts`](crate::interceptors::SendErrorTexts), the
+/// caller also receives the logged text.
 ///
 /// ```
 /// use rpcnet::HandlerError;
@@ -52,6 +53,51 @@ use crate::{
 ///
 /// Like `anyhow::Error`, this type cannot implement [`Error`] beside that conversion, but dereferences to one. That is
 /// enough for thiserror's `#[from]` and `#[error(transparent)]`. Elsewhere, use [`into_error`](Self::into_error).
+///
+/// # Errors of other services
+///
+/// `?` turns each `CallError` of a nested call into the class `Internal`, even if the other service has returned
+/// `not_found`. The log and the span have the reason, and name the nested method. To pass the other handler's error on,
+/// return it from a `match`. The caller always gets an application error, so it does not retry the outer call because a
+/// nested call never ran.
+///
+/// # anyhow, eyre and boxed errors
+///
+/// If a method returns `anyhow::Error`, `eyre::Report` or `Box<dyn Error>`, its error is sent as a `HandlerError` of
+/// the class `Internal`, and the text stays in the log.
+///
+/// To send a class and a message, put a `HandlerError` into that error, with `bail!(HandlerError::conflict("…"))` or
+/// with [`into_error`](Self::into_error) and `?`. The caller gets it back with [`find`](Self::find). Texts that
+/// `.context(..)` adds stay in the log, at the level `info` unless the class is `Unavailable` or `Internal`.
+///
+/// Suppose that such a method calls another service through a client that implements the service's trait, and applies
+/// `?` to the result. An error such as `not_found` then reaches the outer caller with its class and message, as it
+/// would from a local implementation. These errors are logged instead, and the outer caller gets the class `Internal`:
+///
+/// - a failure of the call itself, such as a timeout
+/// - an error of the class `Internal`
+/// - a `CallError`, which the client returns if you call it directly instead of through the trait
+///
+/// # IO errors
+///
+/// A method that returns `io::Result` sends a `HandlerError` such as `IO error NotFound: see the log of the server`.
+/// The text and the operating system's code stay in the log. A client that implements the trait restores the kind, and
+/// so does `io::Error::from(handler_error)`. To send a message, return
+/// `HandlerError::not_found("no such page").into()`.
+///
+/// | `io::ErrorKind` | class |
+/// |---|---|
+/// | `NotFound` | `NotFound` |
+/// | `PermissionDenied` | `Denied` |
+/// | `InvalidInput`, `InvalidFilename`, `FileTooLarge`, `ArgumentListTooLong` | `Invalid` |
+/// | `AlreadyExists`, `DirectoryNotEmpty`, `IsADirectory`, `NotADirectory` | `Conflict` |
+/// | kinds for a connection, a timeout, an interruption or a busy resource | `Unavailable` |
+/// | any other kind | `Internal` |
+///
+/// With the option `error = HandlerError`, the class is `Internal` for every kind.
+///
+/// If the call itself fails, a client that implements the trait returns an `io::Error` with a kind such as `TimedOut`
+/// or `ConnectionAborted`, and never `NotFound`. `error.downcast::<RpcError>()` returns the failure.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema), schemars(description = "An error of a handler."))]
 pub struct HandlerError {
@@ -220,6 +266,9 @@ impl Deref for HandlerError {
 
 /// Converts the error of a `Result` to a [`HandlerError`], so that `?` works in a method whose own error type converts
 /// from that.
+///
+/// Use it for the errors of a database driver, for example. The crate that defines the service then does not depend on
+/// the driver.
 ///
 /// ```
 /// use rpcnet::{HandlerError, errors::OrInternal};

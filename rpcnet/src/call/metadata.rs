@@ -24,6 +24,8 @@ use crate::{ErrorKind, Executed, RpcError};
 /// are the same, and names are sent in lower case. Values are text or bytes. The encoded size is limited to
 /// [`Metadata::MAX_BYTES`]. Use metadata for small values that concern many methods, and arguments for everything else.
 ///
+/// A request or response can have up to 64 entries, with 8 KiB in total.
+///
 /// ```
 /// # mod greeting {
 /// #[rpcnet::service]

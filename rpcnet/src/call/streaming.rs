@@ -234,6 +234,9 @@ pin_project_lite::pin_project! {
 /// treat it as complete. Therefore, the call is cancelled and fails with [`ErrorKind::Cancelled`] and the text of the
 /// error.
 ///
+/// If a spawned task feeds the requests through a channel, its panic only drops the sender, and the upload looks
+/// complete. So await the task at the end of the stream, and yield its error as the last item.
+///
 /// ```
 /// # use rpcnet::prelude::*;
 /// # #[rpcnet::service]

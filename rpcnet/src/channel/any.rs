@@ -12,7 +12,9 @@ use crate::{
 
 /// Any [`Channel`] behind one type: a connection, a cluster or a mock, with any interceptors.
 ///
-/// A struct can hold a `GreetingClient<AnyChannel>` without a type parameter.
+/// An interceptor changes a client's type, for example to
+/// `GreetingClient<InterceptedChannel<Client, SendBearerToken>>`. A struct can hold a `GreetingClient<AnyChannel>`
+/// instead, without a type parameter, and tests can pass it a mock.
 ///
 /// ```
 /// # mod greeting {

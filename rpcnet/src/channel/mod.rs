@@ -75,9 +75,15 @@ use crate::interceptors::{AttemptInterceptors, Interceptor};
 
 /// The destination of a typed client's calls.
 ///
-/// A [`Client`](crate::Client) is a channel to one server, and an [`InProcess`](crate::InProcess) is one to a service
-/// in the same process. An [`AnyChannel`] hides the type of any other. The trait is sealed: only rpcnet's own crates
-/// can implement it.
+/// | channel | destination |
+/// |---|---|
+/// | [`Client`](crate::Client) | one server |
+/// | [`InProcess`](crate::InProcess) | a handler in the same process, for tests |
+/// | `ServerChannel`, from `server.channel()` | a running server in the same process, with its limits and interceptors |
+/// | `ClusterChannel` of the crate `rpcnet-cluster` | the workers of a cluster |
+/// | [`AnyChannel`] | any other channel, with any interceptors, behind one type |
+///
+/// The trait is sealed: only rpcnet's own crates can implement it.
 pub trait Channel: RawChannel + Clone {
     /// Returns the channel on which a gateway makes the calls of a client or of a request.
     #[doc(hidden)]

@@ -58,6 +58,13 @@ use reconnect::{ManagedConnection, ReconnectTask, Status};
 /// `GreetingClient::new(client)` shares it with the clients of other services. The methods of `Client` itself make raw
 /// calls.
 ///
+/// # Raw calls
+///
+/// A proxy, or a program with its own encoding, can call methods by name and exchange plain bytes. The server adds such
+/// methods with `ServerBuilder::register` or `register_streaming`. The client calls them with [`call`](Self::call),
+/// [`call_server_streaming`](Self::call_server_streaming), [`call_client_streaming`](Self::call_client_streaming) or
+/// [`call_streaming`](Self::call_streaming). Raw calls bypass the client's interceptors.
+///
 /// # Reconnecting
 ///
 /// When the connection is lost, the client opens another one in the background. It starts immediately, or when a call
@@ -95,8 +102,9 @@ use reconnect::{ManagedConnection, ReconnectTask, Status};
 ///
 /// # Runtimes
 ///
-/// The connection's tasks run on the runtime on which the client has connected. Calls can be made from any thread or
-/// executor, and end at their deadline even if the connection's runtime is busy.
+/// The connection's tasks run on the runtime on which the client has connected, so that runtime must keep running.
+/// Calls can be made from any thread or executor, such as that of a GUI. They end at their deadline even if the
+/// connection's runtime is busy.
 ///
 /// A call's timers and interceptors use the caller's tokio runtime, and so does the task that sends the requests of a
 /// bidirectional call. Callers without one share a runtime with one thread, which starts at the first such call.

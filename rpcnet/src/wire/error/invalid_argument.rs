@@ -5,6 +5,19 @@ use std::fmt;
 /// An argument, or a part of one, that the validation of its type has refused.
 ///
 /// [`RpcError::invalid_argument`](crate::RpcError::invalid_argument) returns it, for example to mark a field of a form.
+///
+/// A type can validate its values during deserialization, for example with `#[serde(try_from = "String")]`. If an
+/// argument is invalid, the handler does not run, and the call fails with the kind `Serialization`. Clients in other
+/// languages get the same details:
+///
+/// | client | field and reason |
+/// |---|---|
+/// | Python | `error.invalid_argument` |
+/// | TypeScript | `error.invalidArgument` |
+/// | HTTP | `field` and `reason` in the response |
+/// | gRPC | in the message of the status `INVALID_ARGUMENT` |
+///
+/// serde reads flattened structs and internally tagged enums as a whole, so the path ends at such a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InvalidArgument {
     field: String,
