@@ -18,8 +18,14 @@ import { DELAY_MAX, Patience, type Timer } from "./timers.js";
 import type { UrlSource } from "./url.js";
 
 /**
- * The state of a client. Calls wait while it is `"connecting"`, which includes a silent connection. While it is
- * `"unreachable"`, they wait for one attempt to connect. A client of `createClient` starts as `"connecting"`.
+ * The state of a client's connection.
+ *
+ * - `"connected"`: the server responds, and new calls are sent.
+ * - `"connecting"`: the client is new, or the connection was lost, is draining or is silent. New calls wait.
+ * - `"unreachable"`: attempts to connect have failed, or were refused for `connectTimeout`. Browsers hide the reason of
+ *   a failure, so each failure counts as a refusal there. New calls wait for one more attempt, or with `waitForReady`
+ *   until their deadline.
+ * - `"closed"`: `close` has finished. New calls fail.
  */
 export type ConnectionState = "connected" | "connecting" | "unreachable" | "closed";
 /** The state of a client, with `"unauthenticated"` in place of `"connected"` if the server has refused the login. */
@@ -41,7 +47,22 @@ const enum Default {
 /** The part of a `Client` that generated clients use. A client in Vue's `ref` has this type, too. */
 export type Channel = Pick<Client, "call" | "stream">;
 
-/** A connection to a server, which is replaced when it is lost. Generated clients share it. */
+/**
+ * A connection to a server, which is replaced when it is lost. Generated clients share it.
+ *
+ * Errors, retries, deadlines, backpressure and the resumption of streams follow the rules of the Rust client. There is
+ * no compression, and no load balancing over several servers.
+ *
+ * A call encodes its arguments when it starts, so changing them later has no effect. Waiting calls share one copy of a
+ * byte array of 8 KiB or more while its content stays the same. Each call has its own copy of other values, and of the
+ * arguments of a resumable stream.
+ *
+ * A call belongs to the user who started it, and is never sent as another user. When `user` changes, the previous
+ * user's calls and streams fail as `unauthenticated`.
+ *
+ * In Cloudflare's workerd, a client belongs to the request or Durable Object that uses it first. In any other request,
+ * calls, `connect`, `reconnect` and `close` fail with the kind `configuration`.
+ */
 export class Client {
   #state: ClientStatus | "idle" = "idle";
   #demand: Demand = Demand.none;
@@ -102,7 +123,10 @@ export class Client {
     });
   }
 
-  /** Starts to connect without a call, and stays connected until `close`. `watch` reports the result. */
+  /**
+   * Starts to connect without a call, for example to receive calls. The client then stays connected, and keeps Node
+   * running, until `close`. `watch` reports the result.
+   */
   connect(): void {
     const self = this.self();
     if (self.#closed) return;
@@ -115,6 +139,9 @@ export class Client {
   /**
    * Drains the connection and opens a new one, for example after a login or a logout. Resolves when the next attempt
    * has a result, which `status` and `user` show. Never rejects, except in another request of workerd.
+   *
+   * Calls that were started without a user before `reconnect` are never sent with a user. So an interceptor that renews
+   * a cookie must only call `next()` again: `reconnect` would make the interceptor's own call fail.
    */
   async reconnect(): Promise<void> {
     const self = this.self();
@@ -150,17 +177,25 @@ export class Client {
     platform.keepAlive?.(this.#currentDemand() !== Demand.none);
   }
 
+  /** The state of the connection. `watch` reports changes. */
   get state(): ConnectionState {
     return this.status === "unauthenticated" ? "connected" : this.status;
   }
 
-  /** Equals `state`, but is `"unauthenticated"` on a connection whose login the server has refused. */
+  /**
+   * Equals `state`, but is `"unauthenticated"` if the server has refused the connection's credentials. `state` is then
+   * `"connected"`, `watch` reports an error of the kind `unauthenticated`, and calls of protected methods fail without
+   * waiting for a login.
+   */
   get status(): ClientStatus {
     const self = this.self();
     return self.#state === "idle" ? "connecting" : self.#state;
   }
 
-  /** The id of the latest connection's user, who owns new calls. An outage keeps it, and `reconnect` clears it. */
+  /**
+   * The id of the latest connection's user, who owns new calls. An outage keeps it, and `reconnect` clears it. A token
+   * in `metadata` does not set it.
+   */
   get user(): string | undefined {
     return this.self().#calls.user;
   }
@@ -172,7 +207,10 @@ export class Client {
     return () => self.#listeners.delete(listener);
   }
 
-  /** Completes the calls in flight of both directions, and closes. Calls that outlast `timeout` fail. */
+  /**
+   * Waits for the calls in flight of both directions, and closes. Handlers can still make calls meanwhile. Calls that
+   * outlast `timeout` fail; the default is 10 s. `await using client = createClient(url)` also closes the client.
+   */
   close(timeout: number = Default.closeTimeout): Promise<void> {
     const self = this.self();
     if (self.#closed) return self.#closed;

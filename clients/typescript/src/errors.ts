@@ -7,20 +7,32 @@ import type { StatusKind } from "./session/statuses.js";
 export const CLASSES = ["invalid", "notFound", "conflict", "denied", "unavailable", "internal"] as const;
 export type ErrorClass = (typeof CLASSES)[number];
 
-/** What has failed. The kinds match Rust's `ErrorKind`. */
+/**
+ * What has failed. The kinds match Rust's `ErrorKind`, in camel case.
+ *
+ * A call fails as `serialization` if a value does not fit its type, as `unknownMethod` if it would lose data because
+ * the server has another version of the service, and as `noWorker`, without having run, if a director has no worker for
+ * it.
+ */
 export type ErrorKind = StatusKind | "application" | "configuration" | "tls" | "truncated";
 
 /** Whether the handler of a failed call has run. A call with `"no"` is always safe to repeat. */
 export type Executed = "no" | "maybe" | "yes";
 
-/** A value that its type has refused. */
+/** A value that the client or a type on the server has rejected. The error has the kind `serialization`. */
 export interface InvalidArgument {
-  /** The path of the value, such as `form.lines[2].email`. It starts with the name of the argument. */
+  /** The path of the value, such as `form.lines[2].email`: the argument, and then the fields as serde names them. */
   readonly field: string;
+  /** Why the value was rejected, such as `must contain an @`. */
   readonly reason: string;
 }
 
-/** The failure of a call or of a connection. */
+/**
+ * The failure of a call or of a connection.
+ *
+ * The stack names the function that made the call, also for a stream. If the server or a proxy has closed the
+ * connection, the message includes the close code and reason.
+ */
 export class RpcError extends Error {
   override name = "RpcError";
 

@@ -48,12 +48,23 @@ function platform(): Platform {
   return { ...PLATFORM, openDelayMax: 0, defer: deferByTimer, nextTurn: deferByTimer, checkUse: bindToRequest() };
 }
 
-/** Returns a client that connects at its first call. Throws an `RpcError` if an option is invalid. */
+/**
+ * Returns a client that connects at its first call. So a module can create the client at load time, even during
+ * server-side rendering or an outage. Throws an `RpcError` if an option is invalid.
+ *
+ * `url` is a `wss://` or `ws://` URL, or in a browser a path such as `/rpc`. It can also be a function, possibly async,
+ * which runs for each attempt to connect.
+ *
+ * In Node, a client without `services` reconnects and keeps the process running only while it has calls.
+ */
 export function createClient(url: UrlSource, options: ClientOptions = {}): Client {
   return Client.create(url, platform(), options);
 }
 
-/** Connects to the server at a `wss://` or `ws://` URL. Rejects with an `RpcError` if that fails. */
+/**
+ * Connects to the server at a `wss://` or `ws://` URL, and stays connected until `close`. In Node, the client keeps the
+ * process running. Rejects with an `RpcError` if the first attempt fails, unless `waitForReady` is set.
+ */
 export function connect(url: UrlSource, options: ClientOptions = {}): Promise<Client> {
   return Client.connect(url, platform(), options);
 }

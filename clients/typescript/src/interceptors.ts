@@ -29,12 +29,27 @@ export interface OutgoingCall {
 }
 
 /**
- * Runs around a call, and around each resumption of a stream. `next` resolves with the response, or when a stream
- * has started. It can be called again after it has failed.
+ * Runs around a call with all its attempts, and around each resumption of a stream.
+ *
+ * `next()` resolves with the response, or when a stream has started. After a failure, calling it again repeats the call
+ * within the same deadline. If the call has already taken a request from its iterable, `next()` rejects with the same
+ * error instead.
+ *
+ * If the interceptors return or throw while `next()` is pending, the call is cancelled, and a later `next()` sends
+ * nothing.
+ *
+ * This interceptor sends a W3C trace context with `@opentelemetry/api`, without creating a span:
+ *
+ * ```ts
+ * const trace: Interceptor = (call, next) => {
+ *   propagation.inject(context.active(), call.metadata, { set: (entries, name, value) => entries.set(name, value) });
+ *   return next();
+ * };
+ * ```
  */
 export type Interceptor = <T>(call: OutgoingCall, next: () => Promise<T>) => Promise<T>;
 
-/** Returns an interceptor that logs the method, outcome and duration of each call, but no values or metadata. */
+/** Returns an interceptor that logs a line such as `Numbers.sum: ok in 3 ms` per call, without values or metadata. */
 export function logCalls(log: (line: string) => void = console.log): Interceptor {
   return (call, next) => {
     const start = performance.now();

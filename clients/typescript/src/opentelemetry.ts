@@ -59,7 +59,11 @@ function baggage(list: string): Flagged {
   return whole;
 }
 
-/** Returns an interceptor that creates a span for each call, and passes the trace on with the global propagator. */
+/**
+ * Returns an interceptor that creates a span for each call, and sends the trace and its baggage with the global
+ * propagator. Large baggage loses the members that do not fit into the metadata. Other entries of more than 2 KiB are
+ * left out.
+ */
 export function traceCalls<C, S extends Span>(api: OpenTelemetry<C, S>): Interceptor {
   return (call, next) => {
     if (call.method.startsWith("rpcnet.Health.")) return next();

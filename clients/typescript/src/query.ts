@@ -3,6 +3,7 @@
 import type { CallOptions } from "./settings.js";
 
 export type Json = null | boolean | number | string | Json[] | { [key: string]: Json };
+/** The key of a query. `prefix` is the name of the service, unless you pass another one to `queries`. */
 export type QueryKey = readonly [prefix: string, method: string, args: Json];
 
 /** The options of a query's calls. They are not part of its key. The signal is that of the query. */
@@ -43,7 +44,13 @@ export type Queries<C> = { readonly [M in keyof C as [QueriesOf<C[M]>] extends [
 
 type Unary = (args: unknown, options?: CallOptions) => Promise<unknown>;
 
-/** Returns keys and options for a generated client or a mock. Keys start with `prefix`, or the service's name. */
+/**
+ * Returns keys and options for each unary method of a generated client, or of a mock with the client's interface, such
+ * as `ShopApi`. Cancelling a query cancels its call.
+ *
+ * A key is `[prefix, method, arguments]`, with the arguments converted by `stableKey`. The default `prefix` is the
+ * service's name. Pass your own for a mock, or to keep several servers apart. Keys contain no token or user.
+ */
 export function queries<C extends object>(client: C, prefix: string = serviceNameOf(client)): Queries<C> {
   const methods = client as Record<string, Unary>;
   const entries = methodNamesOf(client).map((name) => {
@@ -81,7 +88,12 @@ function methodQueries(prefix: string, name: string, call: Unary): MethodQueries
   };
 }
 
-/** Returns JSON that identifies a value. The order of properties, and of the entries of maps and sets, is ignored. */
+/**
+ * Returns plain JSON that identifies a value, also for bigints, maps, sets, bytes and times. The order of properties,
+ * and of the entries of maps and sets, is ignored.
+ *
+ * Throws a `TypeError` for an instance of a class with getters. Pass a plain object instead.
+ */
 export function stableKey(value: unknown): Json {
   if (value === null || value === undefined) return null;
   if (typeof value === "string" || typeof value === "boolean") return value;

@@ -11,7 +11,12 @@ import { ItemWriter } from "./session/items.js";
 
 /** The parts of a `Blob` or `File` that a call uses. */
 type BlobLike = { size: number; slice(start: number, end: number): { arrayBuffer(): Promise<ArrayBuffer> } };
-/** A stream of requests that are bytes. A `Blob` or `File` is sent in chunks of 64 KiB. */
+/**
+ * A stream of requests that are bytes. A `Blob` or `File` is sent in chunks of 64 KiB.
+ *
+ * To send a file as a plain argument, pass `await file.arrayBuffer()`. In a field of a struct, or through an interface
+ * such as `FilesApi`, pass `new Uint8Array(await file.arrayBuffer())`.
+ */
 export type Chunks = Items<Uint8Array | ArrayBuffer> | BlobLike;
 
 async function* chunksOf(blob: BlobLike): AsyncGenerator<ArrayBuffer> {

@@ -12,7 +12,7 @@ import { handled, type Source } from "./source.js";
 import { DELAY_MAX } from "./timers.js";
 import type { UrlSource } from "./url.js";
 
-/** The settings of a client. Times are in milliseconds. */
+/** The settings of a client. Times are in milliseconds. Browsers and workerd ignore the options for Node. */
 export interface ClientOptions {
   /** The certificates that the client trusts, as PEM. Only for Node; the default is Node's list. */
   ca?: string | Uint8Array;
@@ -22,11 +22,17 @@ export interface ClientOptions {
   key?: string | Uint8Array;
   /** An `http.Agent` that opens the connections, in place of any proxy. Only for Node. */
   agent?: object;
-  /** Headers for the HTTP request that opens a connection. Only for Node. A function is called for each request. */
+  /**
+   * Headers for the HTTP request that opens a connection, in the same forms as `metadata`. Only for Node; the default
+   * is a `User-Agent`. A function is called for each request.
+   */
   headers?: Source<Entries<string>>;
   /** The URL of an HTTP proxy, or `false` for none. Only for Node; the default comes from `HTTPS_PROXY` and its kin. */
   proxy?: string | false;
-  /** The timeout of calls, if neither the call nor the method sets one. The default is 30 s. */
+  /**
+   * The timeout of calls, if neither the call nor the method sets one. The default is 30 s. With a stream of requests,
+   * it counts from the last request that was sent or that the handler has read.
+   */
   timeout?: number;
   /** Limits each attempt to connect, and the wait of calls after a loss of the connection. The default is 10 s. */
   connectTimeout?: number;
@@ -36,7 +42,7 @@ export interface ClientOptions {
    * for the server's silence timeout, which also limits this one.
    */
   silenceTimeout?: number;
-  /** Ends a connection on which nothing has arrived for this time, even if that is less than 30 s. */
+  /** Ends a connection on which nothing has arrived for this time, even below 30 s. It is unset by default. */
   idleTimeout?: number;
   /**
    * The shortest and the longest delay between attempts to reconnect, also while earlier ones have no answer. The
@@ -44,19 +50,30 @@ export interface ClientOptions {
    */
   reconnectBackoff?: [number, number];
   /**
-   * Makes calls wait until their deadline while the server is unreachable. `connect` waits for `connectTimeout` if
-   * that is set, and otherwise for `timeout`, but at least 10 s.
+   * Makes calls wait until their deadline while the server is unreachable. The default is `false`. With this option,
+   * `connect` keeps trying for `connectTimeout` if that is set, and otherwise for `timeout`, but at least 10 s.
    */
   waitForReady?: boolean;
   /** The size of the largest message that the client accepts, in bytes. The default is 4 MiB. */
   maxMessageSize?: number;
-  /** Metadata for all calls. A function is called for each attempt, or once for a call if the server has a login. */
+  /**
+   * Metadata for all calls: an object, `Headers`, an array of pairs, or a function that returns one of these. Values
+   * are strings or `Uint8Array`s. Anything else, including an iterator, fails the call with the kind `configuration`.
+   *
+   * The function may be async, counts towards the call's timeout, and must not call the same client. It runs for each
+   * attempt. Once the client knows that the server has authentication, the function runs only at the start of a call,
+   * of an interceptor's `next()` and of a stream's resumption, so that a waiting call cannot get the next user's token.
+   */
   metadata?: Source<MetadataInit | undefined>;
   /** Functions that run around each call. The first one is the outermost. */
   interceptors?: Interceptor[];
   /** The services that the server can call on this client's connections. */
   services?: Service[];
-  /** Receives what a handler throws, other than its application error. By default, it goes to the console. */
+  /**
+   * Receives what a handler throws, other than its application error, and the calls that `allow` has refused. By
+   * default, they go to the console. If the exception is a server's refusal of a value, the default logs only the
+   * argument and the kind of mistake, because the rest can quote the value. Your own function gets the whole exception.
+   */
   onHandlerError?: (error: unknown, method: string) => void;
 }
 
@@ -66,6 +83,7 @@ export interface CallOptions {
   signal?: AbortSignal;
   /** Limits the whole call, including retries and all of a stream, in milliseconds. */
   timeout?: number;
+  /** Metadata for this call, in the same forms as the client's `metadata`. */
   metadata?: Source<MetadataInit | undefined>;
   /** Receives the metadata of the response, if there is any, when a stream starts and when a call ends. */
   onMetadata?: (metadata: Metadata) => void;

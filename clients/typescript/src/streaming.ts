@@ -23,7 +23,17 @@ import {
 } from "./session/frames.js";
 import { handled } from "./source.js";
 
-/** The items that a method returns. The iteration ends regularly only if the stream is complete, or after `return`. */
+/**
+ * The items that a method returns. The call starts at once, so call `return` if you do not read the stream. The
+ * iteration ends without an error only if the stream is complete, or after `return`.
+ *
+ * A loop over the items may compute without awaiting. After 10 ms, the next item waits for a turn of the event loop, so
+ * that timers and pings run. A handler's loop over requests, and a burst of calls from the server, pause in the same
+ * way.
+ *
+ * A resumable stream that has started keeps trying to resume during an outage, and while a director has no worker. Each
+ * resumption calls the `metadata` function again.
+ */
 export interface ResponseStream<T> extends AsyncIterableIterator<T> {
   /** Resolves when the handler has returned its stream. Iterating reports the same errors. */
   readonly started: Promise<unknown>;

@@ -16,7 +16,8 @@ const ReadyState = { open: 1, closed: 3 };
 
 /**
  * Returns a client whose calls go to `services`, without a network. Messages, errors, deadlines and backpressure pass
- * through the real protocol.
+ * through the real protocol. The client may call every method, regardless of `allow`. It also works in Vitest with
+ * jsdom.
  */
 export function createTestClient(services: Service[], options: Omit<ClientOptions, "services"> = {}): Client {
   const platform: Platform = {

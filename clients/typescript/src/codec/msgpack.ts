@@ -7,7 +7,10 @@ import { join, type Message, OVERSIZED, SHARED_BYTES_MIN, snapshot } from "../me
 import { locate } from "./paths.js";
 import type { Codec } from "./values.js";
 
-/** A float. In values of type `unknown`, it distinguishes a whole float, such as 1.0, from an integer. */
+/**
+ * A float. In a value of type `unknown`, a whole number is sent as an integer, and `new Float(2)` is sent as 2.0.
+ * Received floats are plain numbers.
+ */
 export class Float extends Number {}
 export class Float32 extends Float {}
 shareClass(Float, "Float");

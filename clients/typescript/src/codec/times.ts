@@ -9,7 +9,14 @@ interface TemporalValue<Name extends string> {
   readonly [Symbol.toStringTag]: `Temporal.${Name}`;
 }
 
-/** The values that can be sent as each kind of time. A generated type such as `Row<Times>` accepts them. */
+/**
+ * The values that can be sent as each kind of time, also within a struct or as the key of a map. A generated type that
+ * contains a time has a parameter: the times in `Row` are strings, and `Row<Times>` accepts all these forms.
+ *
+ * A time arrives as text, such as `2026-05-01T10:00:01.123456+02:00`, so its digits and offset survive
+ * `structuredClone`, JSON and query keys. A `SystemTime` is in UTC, and has 9 decimal places. The package needs neither
+ * `Temporal` nor its types.
+ */
 export interface Times {
   dateTime: string | Date | TemporalValue<"Instant" | "ZonedDateTime">;
   plainDateTime: string | TemporalValue<"PlainDateTime">;

@@ -13,7 +13,10 @@ import { encodeAt, locate } from "./paths.js";
  */
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- No other type is assignable in both directions.
 export type View<A> = { readonly buffer: any; subarray(begin?: number, end?: number): View<A> } & A;
-/** The `Uint8Array` for Rust's `Bytes` and `Vec<u8>`. */
+/**
+ * The `Uint8Array` for Rust's `Bytes` and `Vec<u8>`. You can pass received bytes and the data of tensors to `Blob`,
+ * `fetch` or `crypto.subtle` without a cast.
+ */
 export type Bytes = View<Uint8Array>;
 
 /** A typed array that can be sent in place of a `number[]`. */
@@ -30,7 +33,12 @@ export type NumberArray =
 /** A typed array that can be sent in place of a `bigint[]`. */
 export type BigIntArray = BigInt64Array | BigUint64Array;
 
-/** Converts between the values of a type and wire values. Both directions throw if a value does not fit. */
+/**
+ * Converts between the values of a type and wire values. Both directions throw if a value does not fit.
+ *
+ * Codecs convert in one pass, and do not use `eval`. `flatten`, `tag`, `untagged`, sets and `unknown` need a slower
+ * second pass, and so does a received struct with unknown or reordered fields.
+ */
 export interface Codec<T> {
   encode(value: T): Wire;
   /** With `taken`, the value is flattened: it may use only some entries of `wire`, and adds their keys to the set. */

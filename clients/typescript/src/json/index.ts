@@ -12,7 +12,9 @@ import { Written } from "./write.js";
  * Returns a value as the JSON that the HTTP gateway reads.
  *
  * Each generated type has a codec, such as `OrderCodec`. Those of a method are `args`, `response` and `error` in its
- * `definition`. Throws a `TypeError` if the value does not fit the type, or if JSON cannot represent it.
+ * `definition`, as in `Orders.search.definition.args`. For a list, use `codec.list(OrderCodec)`.
+ *
+ * Throws a `TypeError` if the value does not fit the type, or if JSON cannot represent it.
  */
 export function toJson<T>(type: Codec<T>, value: T): string {
   try {
@@ -28,7 +30,7 @@ export function toJson<T>(type: Codec<T>, value: T): string {
 }
 
 /**
- * Reads the JSON of `toJson` or of the HTTP gateway.
+ * Reads the JSON of `toJson` or of the HTTP gateway. Pass the text itself, because `JSON.parse` rounds large integers.
  *
  * Throws a `SyntaxError` if the text is not JSON, and a `TypeError` if it does not fit the type.
  */

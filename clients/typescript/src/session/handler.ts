@@ -9,22 +9,42 @@ import { DELAY_MAX } from "../timers.js";
 import { encodeFields, Failed, readFields, readId } from "./frames.js";
 import { statusError } from "./statuses.js";
 
-/** What a handler knows about its call. */
+/**
+ * What a handler knows about its call. Unlike in Rust, there is no `caller` and no `draining`, and the handler's own
+ * calls inherit neither the deadline nor the metadata. Nothing stops a handler that ignores `signal`.
+ */
 export interface Context {
   /** Aborted when the call is cancelled, its deadline passes, or the connection is lost, unless it is `no_cancel`. */
   readonly signal: AbortSignal;
   readonly metadata: Metadata;
-  /** Returns the milliseconds until the deadline, or `undefined` if there is none. */
+  /** Returns the milliseconds until the deadline, or `undefined` if there is none or the method is `no_cancel`. */
   timeLeft(): number | undefined;
   /** Adds metadata to the response, or to the start of a stream. Throws if it is invalid. */
   setMetadata(metadata: MetadataInit): void;
 }
 
-/** The items that a handler or a caller provides. */
+/**
+ * The items that a handler or a caller provides. If a caller's iterable throws, the call is cancelled.
+ *
+ * A generator may compute without awaiting. Each item is sent before the next one is taken, except that items within 1
+ * ms share a write. Deadlines and signals take effect between items.
+ */
 export type Items<T> = AsyncIterable<T> | Iterable<T>;
 type Handle<A, R, Q> = (args: A, context: Context, requests: AsyncIterable<Q>) => R | Items<R> | Promise<R | Items<R>>;
 export type Route = { method: Method; handle: Handle<unknown, unknown, unknown> };
-/** The handlers of a service, as a generated `serve…` function returns them. */
+/**
+ * The handlers of a service, as a generated `serve…` function returns them. Pass them in a client's `services`.
+ *
+ * - A handler receives the arguments and a `Context`. It returns a stream as an iterable, such as an async generator.
+ * - To fail, a handler throws its method's error, such as `Prompt.confirm.error(value)`. Any other exception goes to
+ *   `onHandlerError`, and the caller gets an internal error without the exception's text.
+ * - The handler of a `no_cancel` method is never aborted, and its generator runs to the end.
+ * - A method with `allow` is served only if `allow` lists the host of the client's `wss://` URL.
+ * - While a unary handler runs, any call on its connection counts as a possible callback. If the server's memory budget
+ *   is full, that call fails as `overloaded` instead of waiting.
+ * - No capacity is reserved for calls from the server. They wait while the connection is at its limit of calls.
+ * - A connection that was replaced refuses further calls, so a push to all peers does not arrive twice.
+ */
 export type Service = Route[];
 
 /** Joins a method and its handler. Generated code calls this. */
