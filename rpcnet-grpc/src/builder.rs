@@ -63,8 +63,8 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
         }
     }
 
-    /// Describes a service by its trait (default: the server describes all). The argument, such as
-    /// `GreetingServer::forward`, names the generated type without a handler.
+    /// Describes a service by its trait (default: the gateway asks the server once, when it starts). The argument, such
+    /// as `GreetingServer::forward`, names the generated type without a handler.
     ///
     /// A gateway with descriptions makes no call when it starts. So its workers need no reflection service, and may
     /// connect later.
@@ -98,7 +98,8 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
     }
 
     /// Sets whether the gateway serves gRPC's reflection (default: no), which tools such as grpcurl use. It shows the
-    /// `.proto` files to every client, unless the channel is that of a local server with `authenticate`.
+    /// `.proto` files to every client, unless the channel is that of a local server with `authenticate`. Then only
+    /// authenticated users can read them. The gateway serves the versions `v1` and `v1alpha`.
     pub fn with_reflection(mut self, is_served: bool) -> Self {
         self.settings.has_reflection = is_served;
         self
@@ -109,6 +110,8 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
     /// `config` is usually a clone of the server's. The gateway takes its certificates and their reloading, its rules
     /// for client certificates, its handshake timeout and its maximum connection age. The server accepts the names that
     /// the CAs of `config` certify, also if its own CAs differ.
+    ///
+    /// If the server requires client certificates, the gateway needs this setting on loopback, too.
     pub fn with_tls(mut self, config: ServerConfig) -> Self {
         self.security.encryption = Encryption::Tls(config);
         self
@@ -121,6 +124,8 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
     }
 
     /// Permits listening without TLS on an address other than loopback, behind a proxy or mesh that terminates it.
+    ///
+    /// The server then sees the proxy's address instead of the client's.
     pub fn without_tls(mut self) -> Self {
         self.security.encryption = Encryption::Plaintext;
         self
@@ -143,6 +148,8 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
 
     /// Accepts gRPC-Web and Connect requests for a host name, such as `api.example` (default: only `localhost` if the
     /// gateway listens on loopback without TLS, and otherwise all names). gRPC requests may have any name.
+    ///
+    /// If a proxy forwards the `Host` header of browser clients to a gateway on loopback, add the name that they use.
     pub fn with_allowed_host(mut self, name: impl Into<String>) -> Self {
         self.settings.browsers.allow_host(name.into());
         self
@@ -173,6 +180,8 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
     /// the first of gzip, deflate and zstd that the client names. It always reads requests with any of them.
     ///
     /// The size of a compressed response can reveal a secret that it contains beside text from an attacker.
+    ///
+    /// Handlers neither see nor choose the compression.
     pub fn with_compressed_responses(mut self, compresses: bool) -> Self {
         self.settings.compresses_responses = compresses;
         self
@@ -181,8 +190,8 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
     /// Sets the memory in bytes for the messages of all calls (default: 512 MiB, or 16 times the maximum request size
     /// if that is more). Each call also counts 16 KiB.
     ///
-    /// An IP address may use 6/7 of the default, and half of a value that is set. Beyond that, its calls fail with
-    /// `RESOURCE_EXHAUSTED`.
+    /// An IP address may use 6/7 of the default (438 MiB), and half of a value that is set. Beyond that, its calls fail
+    /// with `RESOURCE_EXHAUSTED`.
     ///
     /// Uploads whose handlers do not read yet get half as much again, with the same shares. Beyond that, their clients
     /// wait. If they block another request of their connection for a third of the
@@ -193,7 +202,7 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
     }
 
     /// Sets the maximum number of connections (default: 10,000, at least 2). An IP address may have as many as it
-    /// leaves free.
+    /// leaves free. So one address gets at most half of the connections, and two busy addresses get a third each.
     pub fn with_max_connections(mut self, connections: usize) -> Self {
         self.settings.max_connections = connections.max(2);
         self

@@ -20,9 +20,12 @@ pub struct GrpcGateway {
 impl GrpcGateway {
     /// Returns a builder for a gateway that serves the services of `proto` by calls on `channel`.
     ///
-    /// With [`Server::channel`](rpcnet::Server::channel), the server sees the address and certificate of each client,
-    /// and the gateway shuts down with it. With other channels, servers see only the gateway, so its certificate and
-    /// the tokens of its interceptors authenticate every client.
+    /// With [`Server::channel`](rpcnet::Server::channel), authentication, interceptors, `allow` and limits see the
+    /// address and certificate of each client. The server's metrics count these clients under the transport `stream`,
+    /// and the gateway shuts down with the server.
+    ///
+    /// With other channels, servers see only the gateway, so its certificate and the tokens of its interceptors
+    /// authenticate every client.
     pub fn builder<C: Channel>(channel: C, proto: Proto) -> GrpcGatewayBuilder<C> {
         GrpcGatewayBuilder::new(channel, proto)
     }

@@ -122,6 +122,9 @@ impl Binding {
 }
 
 /// A [`Message`] cannot be encoded or decoded. The text names the message and the field.
+///
+/// In a handler, `?` turns this into an internal error. If the client has sent the bytes, return
+/// [`Status::invalid_argument`](crate::Status::invalid_argument) instead.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct MessageError(String);

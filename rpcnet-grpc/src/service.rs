@@ -44,9 +44,14 @@ use crate::{
 
 /// A gateway inside another HTTP server, such as axum or hyper. [`GrpcGatewayBuilder::into_service`] creates it.
 ///
-/// A [`RemoteCaller`] in the extensions of a request names its client. Requests without one count as a single client
-/// without an identity, so one's request stream can make the gateway buffer the uploads of others. The HTTP server needs HTTP/2 for gRPC, and should set `TCP_NODELAY`. Clones share their limits.
-/// On `server.channel()`, handlers can [read all extensions](rpcnet::Context::extension).
+/// The HTTP server needs HTTP/2 for gRPC, and should set `TCP_NODELAY`. Clones share their limits.
+///
+/// Put a [`RemoteCaller`] with the client's address and verified identity into the extensions of each request. Requests
+/// without one count as a single client without an identity, which a server that requires client certificates refuses.
+///
+/// On `server.channel()`, handlers and interceptors can [read the extensions](rpcnet::Context::extension) that tower
+/// layers have added. tonic's `request.extensions().get::<Tenant>()` becomes
+/// `context.extension::<http::Extensions>()?.get::<Tenant>()`.
 ///
 /// ```
 /// use axum::{Router, extract::{ConnectInfo, Request}, middleware::map_request};
@@ -65,6 +70,18 @@ use crate::{
 /// # Ok(())
 /// # }
 /// ```
+///
+/// # Uploads that wait
+///
+/// The other HTTP server sets the HTTP/2 windows, and in axum one unread upload fills the window of its connection. So
+/// while a request waits for data, the gateway buffers each upload of the same client whose handler has read nothing
+/// for 1 s. Without a [`RemoteCaller`], this affects the uploads of all clients.
+///
+/// When the [memory for uploads](crate#uploads-that-wait) is used up, requests wait, and the log names the remedies:
+/// more memory, or a connection window that holds the stream windows of all waiting uploads.
+///
+/// hyper closes a connection on which several thousand tiny messages arrive at once, as it does for tonic. The
+/// gateway's own listener accepts such bursts.
 ///
 /// [`GrpcGatewayBuilder::into_service`]: crate::GrpcGatewayBuilder::into_service
 #[derive(Clone)]

@@ -19,10 +19,13 @@ use crate::{
 
 /// An error of a handler with one of gRPC's status codes.
 ///
-/// Any other error type with the fields `grpc_code` and `message` chooses its status in the same way.
+/// Any other error type with the fields `grpc_code` and `message` chooses its status in the same way, also in Python.
 ///
 /// `?` converts the errors of nested calls, of the stream of requests and of IO as for a [`HandlerError`]: the caller
 /// gets no internal text, and the server logs it. [`Status::from_error`] converts any other error.
+///
+/// Because several types convert, the compiler cannot infer the error type of an `async` block that is followed by `?`.
+/// Name the type, as in `async { Ok::<_, Status>(value) }.await?`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{:?}: {}", self.code(), self.message())]
 pub struct Status {

@@ -69,8 +69,9 @@ pub enum StartError {
 impl Gateway {
     /// Returns a builder for a gateway to the server that `channel` is connected to.
     ///
-    /// With [`Server::channel`](rpcnet::Server::channel), the server sees the address of each HTTP client, and the
-    /// gateway shuts down with it.
+    /// With [`Server::channel`](rpcnet::Server::channel), authentication, interceptors, `allow` and limits see the
+    /// address and certificate of each HTTP client, and the gateway shuts down with the server. With other channels,
+    /// servers see only the gateway.
     ///
     /// Interceptors of the channel apply to the calls of all HTTP clients, and do not see the names of the methods. So
     /// do not add a [`SendBearerToken`](rpcnet::interceptors::SendBearerToken): it would authenticate every HTTP
@@ -119,10 +120,12 @@ impl<C: Channel> GatewayBuilder<C> {
         self
     }
 
-    /// Listens with TLS 1.3 (default: without TLS).
+    /// Listens with TLS 1.3 (default: without TLS, and only on loopback).
     ///
     /// `config` is usually a clone of the server's. The gateway takes its certificates and their reloading, its rules
     /// for client certificates, its handshake timeout and its maximum connection age.
+    ///
+    /// If the server requires client certificates, the gateway needs this setting on loopback, too.
     pub fn with_tls(mut self, config: ServerConfig) -> Self {
         self.security.encryption = Encryption::Tls(config);
         self
@@ -135,6 +138,8 @@ impl<C: Channel> GatewayBuilder<C> {
     }
 
     /// Permits listening without TLS on an address other than loopback, behind a proxy or mesh that terminates it.
+    ///
+    /// The server then sees the proxy's address instead of the client's.
     pub fn without_tls(mut self) -> Self {
         self.security.encryption = Encryption::Plaintext;
         self
@@ -151,6 +156,8 @@ impl<C: Channel> GatewayBuilder<C> {
 
     /// Sets the metadata, such as `authorization`, with which the gateway reads the descriptions of the services
     /// (default: none). It is not sent with the calls of HTTP clients.
+    ///
+    /// If the server's reflection service requires a token, so does `/openapi.json`.
     pub fn with_reflection_metadata(mut self, metadata: Metadata) -> Self {
         self.description_metadata = metadata;
         self
@@ -169,9 +176,9 @@ impl<C: Channel> GatewayBuilder<C> {
         self
     }
 
-    /// Accepts requests for a host name, such as `api.example` (default: only `localhost` if the gateway listens on
-    /// loopback, and otherwise all names). Behind a proxy that forwards the `Host` header, add the name that clients
-    /// use for the proxy.
+    /// Accepts requests for a host name, such as `api.example` (default: only `localhost` and loopback addresses if the
+    /// gateway listens on loopback, and otherwise all names). Behind a proxy that forwards the `Host` header, add the
+    /// name that clients use for the proxy.
     pub fn with_allowed_host(mut self, name: impl Into<String>) -> Self {
         self.settings.browsers.allow_host(name.into());
         self
@@ -179,6 +186,13 @@ impl<C: Channel> GatewayBuilder<C> {
 
     /// Passes a further header to the server, as metadata with the header's name in lower case. The server must not
     /// trust its value unless a proxy replaces it, because every HTTP client can set the header.
+    ///
+    /// By default, the gateway forwards `Authorization`, `traceparent`, `tracestate` and `baggage`. Forwarding
+    /// `rpcnet-priority` lets clients choose the priority of their calls.
+    ///
+    /// Repeated lines of `Cookie` and of standard lists, such as `tracestate`, are joined. If another forwarded header
+    /// is repeated with different values, the request fails with status 400, except that a telemetry header is dropped.
+    /// Telemetry headers are also shortened or dropped if the metadata would exceed 6 KiB.
     pub fn with_forwarded_header(mut self, name: &str) -> Self {
         let name = name.to_ascii_lowercase();
         if !self.settings.headers.contains(&name) {
@@ -188,10 +202,13 @@ impl<C: Channel> GatewayBuilder<C> {
     }
 
     /// Sends the entry `name` of a response's metadata as a header (default: no entry). If a stream sets it after its
-    /// start, it is sent as a trailer.
+    /// start, it is sent as a trailer, which clients request with `TE: trailers` and browsers cannot read.
     ///
-    /// The entries `name.2`, `name.3` and so on repeat the header, for example for several cookies. `cache-control`
-    /// replaces the default `no-store` of a successful call.
+    /// The entries `name.2`, `name.3` and so on repeat the header, for example for several cookies. The numbers may
+    /// have gaps.
+    ///
+    /// `cache-control` replaces the default `no-store`, except for errors and event streams. It does not make browsers
+    /// or proxies cache a call, because every call is a `POST`.
     pub fn with_response_header(mut self, name: &str) -> Self {
         self.settings.response_headers.push(name.to_ascii_lowercase());
         self
@@ -220,8 +237,8 @@ impl<C: Channel> GatewayBuilder<C> {
 
     /// Sets the maximum number of concurrent event streams (default: 1,000). Further ones are refused with status 503.
     ///
-    /// Each stream needs a file descriptor. For more than 1,024, also raise `with_max_streaming_calls_per_connection`
-    /// on the channel and the server.
+    /// Each stream needs a file descriptor, so check `ulimit -n`. For more than 1,024 streams, also raise
+    /// `with_max_streaming_calls_per_connection` on the channel and the server.
     pub fn with_max_event_streams(mut self, streams: usize) -> Self {
         self.settings.streams_max = streams;
         self

@@ -24,7 +24,8 @@ use crate::{routes, state::State};
 /// It expects paths without a prefix, as axum's `nest_service` passes them. The HTTP server should set `TCP_NODELAY`,
 /// and runs on tokio. Clones share their limits. A [`RemoteCaller`](rpcnet::RemoteCaller) in the extensions of a
 /// request names its client to a [`ServerChannel`](rpcnet::channels::ServerChannel), whose handlers can
-/// [read all extensions](rpcnet::Context::extension).
+/// [read all extensions](rpcnet::Context::extension), as in `context.extension::<http::Extensions>()?.get::<Tenant>()`.
+/// A server that requires client certificates refuses requests without a `RemoteCaller` that has a verified identity.
 ///
 /// ```
 /// # async fn example(client: rpcnet::Client) -> Result<(), rpcnet_http::StartError> {
