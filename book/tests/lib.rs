@@ -62,28 +62,28 @@ guides! {
     evolution: "evolution.md",
     existing_traits: "existing-traits.md",
     daemons_and_plugins: "daemons-and-plugins.md",
-    agents: "agents.md",
-    overload: "overload.md",
-}
-
-// The code of "tutorial.md" belongs to a project of its own. `testing/tutorials` compiles and runs it.
-chapters! {
-    installation: "installation.md",
     python: "python.md",
     python_workers: "python-workers.md",
     typescript: "typescript.md",
     grpc: "grpc.md",
     http: "http.md",
     types: "types.md",
+    agents: "agents.md",
+    models: "models.md",
+    security: "security.md",
+    transports: "transports.md",
+    overload: "overload.md",
+}
+
+// The code of "tutorial.md" belongs to a project of its own. `testing/tutorials` compiles and runs it.
+chapters! {
+    installation: "installation.md",
     clusters_overview: "clusters/overview.md",
     clusters_discovery: "clusters/discovery.md",
     clusters_load_balancing: "clusters/load-balancing.md",
     clusters_equal_nodes: "clusters/equal-nodes.md",
-    models: "models.md",
     checklist: "checklist.md",
     configuration: "configuration.md",
-    security: "security.md",
-    transports: "transports.md",
     production: "production.md",
     observability: "observability.md",
     troubleshooting: "troubleshooting.md",

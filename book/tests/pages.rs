@@ -9,9 +9,10 @@ use std::{
 
 #[test]
 fn links_and_anchors_exist() -> io::Result<()> {
-    let mut pages = markdown_files(&root().join("book/src"))?;
-    pages.extend(markdown_files(&root().join("docs"))?);
-    pages.extend(markdown_files(&root().join(".github"))?);
+    let mut pages = Vec::new();
+    for folder in ["book/src", "docs", ".github", ".ci", "examples/walkthroughs"] {
+        pages.extend(markdown_files(&root().join(folder))?);
+    }
     pages.extend(["README.md", "CHANGELOG.md"].map(|page| root().join(page)));
     pages.extend(["benches", "examples", "testing/compatibility"].map(|folder| root().join(folder).join("README.md")));
     let (mut checked, mut broken) = (0, Vec::new());
