@@ -72,7 +72,8 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
         self.with_description(describe::<S>())
     }
 
-    /// Describes services by the text of their lock file, instead of [their types](Self::with_service).
+    /// Describes services by the text of their lock file, instead of [their types](Self::with_service) (default: the
+    /// server describes its services).
     pub fn with_schema_lock(mut self, text: &str) -> Self {
         match serde_json::from_str::<Vec<ServiceDescription>>(without_mark(text)) {
             Ok(services) => self.descriptions.extend(services.into_iter().map(Ok)),
@@ -84,7 +85,8 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
         self
     }
 
-    /// Describes a service by a value, instead of [its type](Self::with_service).
+    /// Describes a service by a value, instead of [its type](Self::with_service) (default: the server describes its
+    /// services).
     pub fn with_description(mut self, service: ServiceDescription) -> Self {
         self.descriptions.push(Ok(service));
         self
@@ -155,8 +157,8 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
         self
     }
 
-    /// Sets the timeout of calls for which neither the client nor the trait sets one. It does not limit a stream that
-    /// has started.
+    /// Sets the timeout of calls for which neither the client nor the trait sets one (default: a local server's
+    /// `with_max_unary_timeout`, or the channel's timeout). It does not limit a stream that has started.
     ///
     /// The default is the [maximum](rpcnet::ServerConfigBuilder::with_max_unary_timeout) of a server in the same
     /// process, and otherwise the timeout of the channel.

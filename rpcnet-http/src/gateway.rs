@@ -184,11 +184,11 @@ impl<C: Channel> GatewayBuilder<C> {
         self
     }
 
-    /// Passes a further header to the server, as metadata with the header's name in lower case. The server must not
-    /// trust its value unless a proxy replaces it, because every HTTP client can set the header.
+    /// Passes a further header to the server, as metadata with the header's name in lower case (default:
+    /// `Authorization`, `traceparent`, `tracestate` and `baggage`). The server must not trust its value unless a proxy
+    /// replaces it, because every HTTP client can set the header.
     ///
-    /// By default, the gateway forwards `Authorization`, `traceparent`, `tracestate` and `baggage`. Forwarding
-    /// `rpcnet-priority` lets clients choose the priority of their calls.
+    /// Forwarding `rpcnet-priority` lets clients choose the priority of their calls.
     ///
     /// Repeated lines of `Cookie` and of standard lists, such as `tracestate`, are joined. If another forwarded header
     /// is repeated with different values, the request fails with status 400, except that a telemetry header is dropped.
@@ -214,8 +214,8 @@ impl<C: Channel> GatewayBuilder<C> {
         self
     }
 
-    /// Sets how long a call waits for its response to start, unless its method has a timeout. The default is the timeout
-    /// of the gateway's channel, or the longer one of the channel to which a local server forwards the method.
+    /// Sets how long a call waits for its response to start, unless its method has a timeout (default: the timeout of
+    /// the gateway's channel, or the longer timeout of the channel to which a local server forwards the method).
     pub fn with_default_timeout(mut self, timeout: Duration) -> Self {
         self.settings.default_timeout = Some(timeout);
         self

@@ -167,10 +167,10 @@ impl ClusterConfigBuilder {
         self
     }
 
-    /// Sets the node's id, which must be unique and stay the same after a restart. 1 to 64 bytes.
+    /// Sets the node's id, which must be unique and stay the same after a restart (default: a random name at each
+    /// start). 1 to 64 bytes.
     ///
-    /// By default, the node gets a random name at each start. The other nodes then consider a restarted node as a new
-    /// one, and the old one as failed.
+    /// With a random name, the other nodes consider a restarted node as a new one, and the old one as failed.
     pub fn with_node_id(mut self, id: impl Into<String>) -> Self {
         self.node_id = Some(id.into());
         self
@@ -333,8 +333,9 @@ impl ClusterConfigBuilder {
         self
     }
 
-    /// Sets the client configuration for connections to the RPC servers of other nodes. The node uses them to fetch
-    /// state that is too large for datagrams.
+    /// Sets the client configuration for connections to the RPC servers of other nodes (default: the development
+    /// configuration, or no client with a key or without the feature `development`). The node uses them to fetch state
+    /// that is too large for datagrams.
     ///
     /// By default, a node without a key uses `ClientConfig::development()`, since nodes without a key must all be on
     /// one machine. A node with a key, or without rpcnet's feature `development`, makes no such connections by default,

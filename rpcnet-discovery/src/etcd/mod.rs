@@ -63,10 +63,8 @@ impl EtcdBuilder {
         self
     }
 
-    /// Sets the certificate and the key that identify this program to etcd, each as a PEM file or PEM text (see
-    /// [`Pem`]). Files are read again for each connection, so they can be replaced while the program runs.
-    ///
-    /// By default, the program presents no certificate.
+    /// Sets the certificate and the key that identify this program to etcd (default: none), each as a PEM file or PEM
+    /// text (see [`Pem`]). Files are read again for each connection, so they can be replaced while the program runs.
     pub fn with_cert_and_key(mut self, cert: impl Into<Pem>, key: impl Into<Pem>) -> Self {
         self.cert_and_key = Some((cert.into(), key.into()));
         self

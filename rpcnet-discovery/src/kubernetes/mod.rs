@@ -75,8 +75,8 @@ impl KubernetesWorkers {
         self
     }
 
-    /// Sets the URL of a proxy for the API server, such as `http://localhost:8001` for `kubectl proxy`. The proxy adds
-    /// the credentials to the requests.
+    /// Sets the URL of a proxy for the API server, such as `http://localhost:8001` for `kubectl proxy` (default: none).
+    /// The proxy adds the credentials to the requests.
     ///
     /// By default, the source uses the address and the service account of the program's pod.
     ///

@@ -129,6 +129,10 @@ impl ServerConfigBuilder {
         /// Each is an IP address or a network such as `10.0.0.0/24`. Their connections must begin with the header, and
         /// handlers and limits see the address in it. Other peers connect without a header, and are refused with one.
         /// The port of `with_probe_addr` ignores a header, and needs none.
+        ///
+        /// A header that names no client, as in a health check, leaves the balancer's address. If a balancer's header
+        /// is missing, malformed, larger than 4 KiB or incomplete after 3 s, the server closes the connection and logs
+        /// it. QUIC takes no header. The admin endpoint ignores a header, and needs none.
         pub fn with_proxy_protocol_from(balancers: impl IntoIterator<Item = impl Into<String>>)
             => listeners.proxy_protocol_from = balancers.into_iter().map(Into::into).collect();
 
@@ -144,6 +148,8 @@ impl ServerConfigBuilder {
         /// permissions. It fails to start while another server listens there and does not drain. For a server without a
         /// certificate, start with
         /// [`without_tls`](crate::ServerConfig::without_tls).
+        ///
+        /// On Linux, the new file also keeps the access control list.
         ///
         /// ```no_run
         /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -180,10 +186,14 @@ impl ServerConfigBuilder {
     /// Serves on a Unix socket that listens already, such as one from systemd's socket activation, which the crate
     /// `listenfd` returns (default: none). Requires the feature `tcp`.
     ///
-    /// It replaces [`with_unix_socket`](Self::with_unix_socket) and its mode, and the server does not touch its file. Each
-    /// call adds a socket. Only one server can start with this configuration.
+    /// It replaces [`with_unix_socket`](Self::with_unix_socket) and its mode, and the server does not touch its file.
+    /// Each call adds a socket. Only one server can start with this configuration.
     ///
     /// A server that drains accepts nothing more, so new connections wait for the next process that gets the socket.
+    ///
+    /// Call this method, or `with_tcp_listener` for TLS, once for each `ListenStream` of the unit. `listenfd` numbers
+    /// the sockets in the order of the unit, and ignores their names. Take all sockets before you start another
+    /// program, which would inherit them. A server cannot take over a socket for QUIC, or for WebSocket without TLS.
     #[cfg(all(feature = "tcp", unix))]
     pub fn with_unix_listener(mut self, listener: std::os::unix::net::UnixListener) -> Self {
         let socket = std::os::fd::OwnedFd::from(listener).into();

@@ -82,6 +82,10 @@ impl Server {
     /// calls that arrive. `config` decides which servers are trusted, and methods with `allow` check the names in their
     /// certificates.
     ///
+    /// `with_allowed_clients` applies only to connections that this server accepts, and not to this one. A graceful
+    /// shutdown of either end completes the calls in flight in both directions. A server without
+    /// `with_calls_to_clients` treats this client like any other.
+    ///
     /// ```
     /// use rpcnet::{ClientConfig, Context, Server, ServerConfig};
     ///

@@ -10,6 +10,8 @@ impl Server {
     /// the server's `forward` services has a worker that is connected and answers.
     ///
     /// A server that is not ready still accepts calls, and workers that dial in.
+    /// But a load balancer sends it neither. So workers that dial in need an address that ignores readiness. If the
+    /// workers scale from zero, callers need that address too.
     pub fn add_worker_readiness_check(&self) {
         let host = Arc::clone(&self.shared.host);
         self.add_readiness_check("workers", move || match host.router.best_outlook() {

@@ -84,12 +84,16 @@ macro_rules! __server {
         #[allow(clippy::impl_trait_in_params)]
         impl $module::$server<()> {
             /// Creates a service that passes all calls on to `channel`, with their streams, deadlines and errors.
+            ///
+            /// The documentation of `rpcnet::channels::RoutedCall` has the rules for forwarded calls.
             #[must_use]
             pub fn forward(channel: impl $crate::Channel) -> impl $crate::Service {
                 $crate::__private::forward_to::<$table>(channel)
             }
 
             /// Creates a service that passes each call on to the channel that `route(&channel, &call)` returns.
+            ///
+            /// The documentation of `rpcnet::channels::RoutedCall` has the rules for forwarded calls.
             #[must_use]
             pub fn forward_with<C: $crate::Channel, D: $crate::Channel>(
                 channel: C,

@@ -15,6 +15,72 @@ use crate::{
 /// A call for which the function of a generated server's `forward_with` chooses a channel.
 ///
 /// [`Context::current`] has the call's user and deadline.
+///
+/// # Forwarded calls
+///
+/// A server with a `forward` or `forward_with` service is a director, and the servers that it calls are its workers.
+/// These rules apply to both functions:
+///
+/// - All kinds of calls keep their deadline, priority, cancellation, response metadata and trailers. The handler's
+///   error keeps its class.
+/// - A stream without a deadline must start within its caller's timeout. If the director's `ClientConfig` has
+///   `with_timeout`, that limit applies as well.
+/// - A director that forwards to a `ClusterClient` retries calls like any other `ClusterClient`, and resumes resumable
+///   streams on other workers.
+/// - Messages are passed on unchanged, including fields, arguments and variants that the director's version of the
+///   service lacks.
+/// - The director refuses a request that its own types cannot deserialize, so their validation also protects Python
+///   workers. This check stops at an unknown variant or field, and leaves the rest to the worker.
+/// - Workers have no `connection_data` for forwarded calls.
+/// - Of a request's metadata, workers get the priority, the trace, the names in the director's `PropagateMetadata`, and
+///   the entries that the caller has set with `insert_propagated`, except credentials.
+/// - Workers see the director's identity. With `trusted_directors`, they also see the caller's user.
+/// - Both the director and the workers check a method's `allow`, so list the callers and the director there.
+///
+/// # The route function
+///
+/// The function of `forward_with` can return a [`HandlerError`], with `?` or `.into()`. The caller gets it as the
+/// method's error, if that type can decode it. Otherwise, `not_found` and `unavailable` become `NoWorker`, and `denied`
+/// becomes `PermissionDenied`.
+///
+/// The function runs again each time that a stream resumes. If it then returns an error, the stream keeps its channel.
+/// If the stream finds no worker for 3 s while the director has other workers, the stream ends, so that the caller
+/// resumes it elsewhere.
+///
+/// # Failures at a director
+///
+/// Failures other than the handler's error reach the caller as follows. Their original texts can contain internal
+/// addresses, so only the director's log has them, unless it uses `SendErrorTexts`.
+///
+/// | at the director | the caller's `ErrorKind` | `executed()` |
+/// |---|---|---|
+/// | no worker is available | `NoWorker`; `Overloaded` for clients before 0.3 | `No` |
+/// | all workers are busy, and the queue is full | `Overloaded` | `No` |
+/// | no worker has the call in time | `DeadlineExceeded` | `No`, or `Maybe` if a busy director notices late |
+/// | the deadline passes, and the worker does not answer | `DeadlineExceeded` | `Maybe` |
+/// | a cancellation, a logout or a shutdown stops the call | `Cancelled`, `Unauthenticated`, `Connection` | `Maybe` |
+/// | a worker refuses the call, or its handler panics or is too slow | as at the worker | as at the worker |
+/// | the worker is lost, and no other worker completes the call | `Connection` | `Maybe` |
+/// | the request keeps crashing its workers | `Internal` | `Maybe` |
+///
+/// Once a stream has started, `executed()` is `Yes` instead of `Maybe`.
+///
+/// A lost worker or a missing method fails only the call, and does not affect the caller's connection to the director.
+/// So you can add a method to clients, directors and workers in any order.
+///
+/// # JSON through a director
+///
+/// A director converts the messages of JSON callers, so workers need not support JSON. JSON does not show whether a key
+/// is a number, or whether a list is binary data, so the director's types decide that. Until you update the director,
+/// values that its types do not describe have these limits:
+///
+/// - With an unknown argument, the worker gets the call as JSON, so it must be written in Rust and have the feature
+///   `json`. Only the caller resumes the stream.
+/// - If a request has a `Tensor` or a map whose keys are not text, the worker refuses the call.
+/// - If a request has a string for `Bytes`, the handler gets the UTF-8 bytes of the string.
+/// - If a response has a `Tensor`, `Some(None)`, infinity or NaN, the call fails with `Internal`.
+///
+/// After an unknown variant, these limits apply to the whole message.
 pub struct RoutedCall<'a> {
     message: &'a Body,
     encoding: Encoding,

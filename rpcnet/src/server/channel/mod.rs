@@ -21,6 +21,8 @@ use crate::{
 /// Its calls pass the server's interceptors, limits and slots, and [`Server::shutdown`] waits for them. They are
 /// accepted until the server has stopped. The calls of a typed client have no address and no identity, so methods with
 /// `allow` refuse them. The gateways for gRPC and HTTP pass on the [`RemoteCaller`] of each request.
+///
+/// Its calls have no connection, so [`Context::connection_data`](crate::Context::connection_data) returns `None`.
 #[derive(Clone)]
 pub struct ServerChannel {
     shared: Arc<ServerShared>,
