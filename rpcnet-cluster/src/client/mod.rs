@@ -107,7 +107,8 @@ use shared::{Handle, Shared};
 /// | the worker is overloaded and refused the call | up to three attempts |
 /// | the call was sent, but the worker was lost before the response | up to three attempts, and only if the method is `idempotent` |
 /// | an [interceptor](rpcnet::interceptors) refused the call as unauthenticated, not permitted, or over the caller's quota or rate limit | never |
-/// | the handler responded, even with an error; or the deadline passed | never |
+/// | the handler returned an error of the class [`Unavailable`](rpcnet::ErrorClass::Unavailable) | up to three attempts, and only if the method is `idempotent` |
+/// | the handler returned any other error, or the deadline passed | never |
 ///
 /// So a call of a method that is not `idempotent` runs at most once. [`RpcError::executed`] tells whether any handler
 /// may have run, and [`RpcError::worker`] names the last worker.

@@ -45,6 +45,15 @@ use crate::{
 /// has accepted it. When the server [shuts down](Server::shutdown), the directors send no more calls, and the calls in
 /// flight complete. [`DialInWorkers`](crate::DialInWorkers) has an example.
 ///
+/// # Compared with `Peer`
+///
+/// | | [`Peer`](rpcnet::channels::Peer) | `DialIn` |
+/// |---|---|---|
+/// | you call | one connection | a worker, by name, tag or key |
+/// | after a reconnection | you look up the new `Peer` | your channels and resumable streams follow the worker |
+/// | with several replicas | each replica sees only its own clients | each replica can [reach all workers](crate::DialInWorkers::with_other_directors) |
+/// | use it for | browsers, plugins, callbacks | fleets, devices, GPU workers |
+///
 /// # Edge deployment
 ///
 /// If devices need low latency on site, or have too much data to upload, run directors in the cloud and workers at the
