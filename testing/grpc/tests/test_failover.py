@@ -1,4 +1,8 @@
-"""Kills a Python worker under a grpcio client that never retries."""
+"""Kills a Python worker under a grpcio client that never retries.
+
+The gateway calls either a director that forwards, or a `ClusterClient`. Each idempotent call succeeds, and each
+resumable stream has each item once. The other calls and streams end with `UNAVAILABLE`.
+"""
 
 import os
 import sys

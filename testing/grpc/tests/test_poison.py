@@ -1,4 +1,8 @@
-"""Sends requests that crash their worker to ten workers behind two directors, from each kind of caller."""
+"""Sends requests that crash their worker to ten workers behind two directors, from each kind of caller.
+
+An idempotent call or a resumable stream must cost three workers, and another call one. 99% of the calls of 40 other
+callers must succeed meanwhile. `testing/grpc/run -s -k poison` prints their numbers.
+"""
 
 import asyncio
 import json

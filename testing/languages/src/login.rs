@@ -1,4 +1,7 @@
 //! A server with a cookie login, whose responses, items and pushes name their user.
+//!
+//! It pushes to the users `ada` and `bob`. It prints its WebSocket port, and then a line for each call that runs as the
+//! wrong user. Writing a cookie to its stdin disconnects the connections with that cookie.
 
 use std::{
     collections::BTreeSet,

@@ -1,4 +1,7 @@
 //! One type for each way in which serde represents values, with known values of it.
+//!
+//! For each pattern `P`, `P(value)` returns its argument, `samples_P()` returns the known values, and `check_P(values)`
+//! fails unless it receives them.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

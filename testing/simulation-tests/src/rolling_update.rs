@@ -3,6 +3,8 @@
 //!
 //! The first worker runs the new version all the time. At each other address, several nodes run one after the other,
 //! with the old or the new version. The client learns about them with a delay of up to three seconds.
+//!
+//! Calls must reach the intended node and a worker with their method, and idempotent calls must succeed.
 
 use std::{
     collections::VecDeque,

@@ -1,4 +1,14 @@
 //! Finds the violations in a history. This module performs no IO, and reads no clock.
+//!
+//! A history must show that:
+//!
+//! - a call that is not idempotent runs at most once, and `executed()` is truthful;
+//! - each response and item arrives once, intact and in order;
+//! - each call ends by its deadline, and a subscription never ends;
+//! - no call with a timeout of 12 s fails without a fault, or because of a graceful restart;
+//! - no worker exceeds its slots, and each director can use all slots after the faults;
+//! - tasks, descriptors and memory return to their baseline, and no process crashes;
+//! - each method has succeeded, and each worker has run a call.
 
 #[cfg(test)]
 mod tests;

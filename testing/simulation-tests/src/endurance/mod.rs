@@ -2,6 +2,9 @@
 //!
 //! No resumable stream may end, and its items must arrive once and in order. If the only faults are pauses, no call may
 //! fail. A call that is not idempotent may never run twice.
+//!
+//! The link has down to 64 kbit/s and up to 600 ms. Seeds take turns with a plain client, a cluster and workers that
+//! dial in. Pauses last up to 20 s, outages and crashes up to 5 minutes.
 
 mod plan;
 

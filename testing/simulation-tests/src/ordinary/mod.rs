@@ -4,6 +4,22 @@
 //! settings and with a reference that has no such mechanisms.
 //!
 //! The plans of [`transfers`] check the time of large messages.
+//!
+//! The application has short and long calls, long polls, quiet and busy streams, bursts, affinity, and one caller with
+//! bad data or a short timeout. It calls a server, a cluster or a director, and meets one of these:
+//!
+//! - a slow network, or one whose delay wanders;
+//! - a slow database, a dead backend among healthy ones, or a worker with one broken method;
+//! - a burst, or a backlog of jobs with two timeouts;
+//! - a pause, a reboot or a rolling kill. Logins can be slow, and restarts can lose the secret of stateless resets.
+//!
+//! The reference uses plain round robin. At most 0.5% more of the well-behaved calls may fail than in the reference,
+//! plus the square root of the reference's failures, whose number depends on chance. Failures may last 1 s longer than
+//! the disturbance or the reference's, and a poll may take 3 s more to notice a new container. No subscription may end,
+//! and no call with ample time may expire. A poll that a restart has lost must end, and a reconnection must log in
+//! once.
+//!
+//! With `SIMULATION_SEED` and `-- --nocapture`, the test lists the failed calls of both setups.
 
 mod callers;
 mod plan;

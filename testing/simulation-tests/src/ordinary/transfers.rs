@@ -2,6 +2,12 @@
 //!
 //! The reference is the same transfer without these neighbours. The connections are pipes, so that congestion control
 //! does not hide a wait for credit or memory.
+//!
+//! - An even seed downloads 256 to 512 KiB on a connection with 30 to 200 quiet subscriptions, at a round trip of 40 to
+//!   200 ms. From the fourth download on, each may take 1.5 times as long as the reference.
+//! - An odd seed uploads 900 KiB every 2 s, while 6 to 24 calls pass such a file through 6 to 10 nested calls and fill
+//!   the server's budget. The nested calls must end within 10 s, and each upload must succeed within 10 s. The last
+//!   upload may take 1.5 times as long as the reference.
 
 use std::{
     cell::Cell,

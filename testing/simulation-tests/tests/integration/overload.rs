@@ -1,4 +1,10 @@
 //! An overloaded server keeps succeeding, and recovers at once.
+//!
+//! The scenario offers 0.8 to 5 times the capacity for 15 timeouts, and then half of it. The bottleneck is a pool or a
+//! link, which is called directly, by a cluster client, through a director, a chain or a gateway's channel. In the last
+//! third of the overload, 70 to 90% of the capacity must succeed, and failures must end two timeouts after it.
+//! Variations add patient calls, none of which may fail, or a dead backend. The client of a link has a limit of calls.
+//! `.ci/release capacity` runs all combinations, and prints their figures.
 
 use std::{
     error::Error,

@@ -1,6 +1,10 @@
 //! Slots keep their capacity for calls and streams that need up to 80% of their timeout.
 //!
 //! Beyond that, often no waiting call can still finish. One of them starts anyway, because an estimate must not fail it.
+//!
+//! The calls wait in the queue of a client, a server or a cluster client, and 70% of the capacity must succeed. A seed
+//! draws work of 60 to 80% of the timeout, and a load of 1.05 to 2. `.ci/release capacity` also runs a fixed grid with
+//! more values of both.
 
 use std::time::Duration;
 

@@ -1,4 +1,10 @@
 //! Calls and streams to each agent, while directors and agents are restarted, killed and partitioned.
+//!
+//! The tests call 4 agents through 3 directors that share them, and keep a resumable stream open to each agent. A seed
+//! kills, drains, restarts and partitions directors and agents. A restarted agent can join another director. Only
+//! idempotent calls may run twice, no call may run at the wrong agent, and `executed()` must be truthful. Streams must
+//! deliver each item once. Within 30 s after the faults, each stream must continue, and each director must reach each
+//! agent. `.ci/release capacity` runs the scenario with 100 agents.
 
 use std::{cell::Cell, collections::BTreeSet, time::Duration};
 
