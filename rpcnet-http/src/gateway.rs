@@ -170,7 +170,8 @@ impl<C: Channel> GatewayBuilder<C> {
     }
 
     /// Allows the web pages of an origin, such as `https://app.example`, to call methods (default: none). They may
-    /// send cookies, which reach the server after `with_forwarded_header("cookie")`.
+    /// send cookies. The authentication hook of a server in the same process sees these cookies, and
+    /// `with_forwarded_header("cookie")` also passes them to handlers as metadata.
     pub fn with_allowed_origin(mut self, origin: impl Into<String>) -> Self {
         self.settings.browsers.allow_origin(&origin.into());
         self

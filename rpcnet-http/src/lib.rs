@@ -10,8 +10,8 @@
 //!
 //! A [`Gateway`] is a client of the server, in the same process or in another one. So calls pass through the server's
 //! interceptors and limits, and handlers notice no difference. The server needs the features `json` and `reflection` of
-//! `rpcnet`, and [`ServerBuilder::reflection`](rpcnet::ServerBuilder::reflection). A [`GatewayService`] does the same
-//! inside another HTTP server.
+//! `rpcnet`. It also needs [`ServerBuilder::reflection`](rpcnet::ServerBuilder::reflection) if it runs in another
+//! process, or to serve `/openapi.json`. A [`GatewayService`] is a gateway inside another HTTP server.
 //!
 //! ```
 //! # mod greeting {

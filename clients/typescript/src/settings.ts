@@ -31,7 +31,8 @@ export interface ClientOptions {
   proxy?: string | false;
   /**
    * The timeout of calls, if neither the call nor the method sets one. The default is 30 s. With a stream of requests,
-   * it counts from the last request that was sent or that the handler has read.
+   * it counts from the last request that was sent or that the handler has read. It does not limit a stream of responses
+   * that has started.
    */
   timeout?: number;
   /** Limits each attempt to connect, and the wait of calls after a loss of the connection. The default is 10 s. */
