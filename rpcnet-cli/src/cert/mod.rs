@@ -39,7 +39,8 @@ use crate::output;
 /// `NAME.toml` has the settings for mutual TLS in Rust. Python takes the PEM files as `ca_file`, `cert_file` and
 /// `key_file`. Node takes their text as `ca`, `cert` and `key`.
 ///
-/// To renew a certificate, delete the certificate and its key, and run the command again. `NAME.toml` is kept.
+/// To renew a certificate, delete the certificate and its key, and run the command again for only that certificate.
+/// `NAME.toml` is kept.
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("role").required(true).multiple(true), arg_required_else_help = true)]
 #[command(after_help = "Examples:
