@@ -61,7 +61,8 @@ class Config:
       `trusted_directors` is an error.
 
     `send_error_texts` sends internal texts to callers and probes, like Rust's `SendErrorTexts`. Set it only if you
-    trust all callers. Without it, these texts go only to the log:
+    trust all callers. A director logs a worker's texts, and passes them on only if it has `SendErrorTexts` too. Without
+    `send_error_texts`, these texts go only to the log:
 
     - a handler's exception, at the level `ERROR`
     - the reasons for a failed `/readyz`, at `WARNING`, whenever they change

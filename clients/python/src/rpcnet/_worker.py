@@ -138,7 +138,8 @@ class Worker:
       default, a Unix socket has no such timeout.
 
     `probe_address` is a host and a port for HTTP probes: `/readyz` fails unless the worker is ready, and `/livez`
-    succeeds. The reasons for a failed probe go to the log.
+    succeeds. The reasons for a failed probe go to the log. A worker serves no metrics, but the director's dashboard and
+    metrics show its slots.
 
     The logger `rpcnet` reports each change of a registration at the level `INFO`. After 10 lines about one director in
     a minute, only the latest line follows, at the end of that minute. The package's logs and spans contain neither
