@@ -23,7 +23,7 @@ impl Metrics {
     /// Call durations are recorded in histograms with buckets from 10 µs to 100 s.
     ///
     /// Each version of the crate `metrics` has a recorder of its own. This one is for 0.25, and with the feature
-    /// `metrics-0-24` also for 0.24.
+    /// `metrics-0-24` also for 0.24. `cargo tree --duplicates` shows whether your program has both versions.
     ///
     /// # Errors
     ///

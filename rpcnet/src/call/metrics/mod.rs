@@ -10,7 +10,8 @@
 //!
 //! The number of time series is bounded. The label `rpc.method` is always a method that the program defines. The label
 //! `route` can come from requests, so a process has at most 64 routes, and reports further routes as `_OTHER`. The last
-//! 32 values are reserved for routes that have a worker with slots.
+//! 32 values are reserved for routes that have a worker with slots. A histogram reports methods beyond the first
+//! 4,096 as `_OTHER` too, and a client counts a method once for each server address.
 //!
 //! ```
 //! # mod greeting {
