@@ -64,7 +64,7 @@ pub enum ErrorKind {
     DeadlineExceeded,
     /// The server does not have the method, or only an incompatible version of it.
     UnknownMethod,
-    /// A limit of the server was reached, such as the number of concurrent calls.
+    /// A limit of the server was reached, such as the number of concurrent calls, or the client's queue is full.
     Overloaded,
     /// The caller has not proved who it is, for example because its token is missing, invalid or expired.
     Unauthenticated,
