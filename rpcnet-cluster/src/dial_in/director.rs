@@ -74,7 +74,7 @@ pub struct Registration<'a> {
     pub name: &'a str,
     /// The tags that the worker claims.
     pub tags: &'a Tags,
-    /// The verified names of the worker, as in [`Context::peer_identity`].
+    /// The verified names of the worker, as in [`Context::peer_identity`](rpcnet::Context::peer_identity).
     pub identity: Option<&'a PeerIdentity>,
 }
 
@@ -83,8 +83,8 @@ impl DialInWorkers {
     ///
     /// `authorize` returns the tags that a worker gets, or the reason for refusing it, which the worker logs. Tags
     /// decide which calls a worker receives, so check them, and its name, against its identity. The function also runs
-    /// twice a second for each registered worker, so that a refusal removes it. [`Context::current`] is then that of
-    /// the worker's last registration, with its metadata. The function must not block.
+    /// twice a second for each registered worker, so that a refusal removes it. [`rpcnet::Context::current`] is then
+    /// that of the worker's last registration, with its metadata. The function must not block.
     pub fn new(authorize: impl Fn(&Registration<'_>) -> Result<Tags, String> + Send + Sync + 'static) -> Self {
         Self { registry: Registry::new(Box::new(authorize)), other_directors: None }
     }
