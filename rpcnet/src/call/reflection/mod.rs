@@ -142,15 +142,16 @@
 //! If both have this feature, client and server compare their versions of a service, even if the server does not have
 //! the reflection service. A call that would lose data, or that could never succeed, fails with
 //! [`ErrorKind::UnknownMethod`](crate::ErrorKind::UnknownMethod) without running, and the error describes the
-//! difference. The other methods fail only for values that the receiver does not know.
+//! difference. If the server cannot deserialize the arguments, the kind is `Serialization` instead. The other methods
+//! fail only for values that the receiver does not know.
 //!
 //! A client with another version of a service sends its description before its first call on a connection. Calls wait
 //! for the comparison, usually for one round trip, and at most until their deadline. Both sides log the differences
 //! once for each version. The first call of a program also waits while the program describes its types. Generated
 //! Python and TypeScript clients compare versions too.
 //!
-//! The comparison does not replace the lock. Comparisons use at most 5% of one core of the server, with bursts of 0.5
-//! s. If the server refuses a comparison, calls proceed unchecked. A comparison bypasses interceptors and needs no
+//! The comparison does not replace the lock. Comparisons use at most 5% of one core of the server, with bursts of
+//! 0.5 s. If the server refuses a comparison, calls proceed unchecked. A comparison bypasses interceptors and needs no
 //! permission, and its response contains only names that the client has sent. Nothing is compared for in-process calls,
 //! or for calls to handlers in Python or TypeScript.
 //!
