@@ -61,6 +61,16 @@ def test_models_with_aliases_and_unions_keep_the_difference(entries: dict[str, o
         assert request.rest[1] == Other(1)
 
 
+@pytest.mark.parametrize(("entries", "is_set"), CASES)
+@pytest.mark.parametrize("config", [{"revalidate_instances": "always"}, {"validate_default": True}])
+def test_stricter_validation_keeps_the_difference(config, entries, is_set):
+    class Strict(pydantic.BaseModel, **config):
+        update: Update
+
+    for update in (entries, Update(**entries)):
+        assert rpcnet.is_set(Strict(update=update).update, "email_address") == is_set
+
+
 @pytest.mark.parametrize("mode", ["validation", "serialization"])
 def test_json_schema_has_the_optional_field(mode: str) -> None:
     schema = Request.model_json_schema(mode=mode)["$defs"]["Update"]

@@ -17,7 +17,9 @@ _UNSET = object()
 def is_set(value: object, attribute: str) -> bool:
     """Returns whether a field of a generated class is sent or was received, even if it is `None`.
 
-    This matters for a "double option", which tells `None` from a missing field.
+    This matters for a "double option", which tells `None` from a missing field. pydantic keeps the difference, and
+    therefore does not apply `revalidate_instances` to such a class. An unset field becomes `None` in
+    `dataclasses.asdict`, and in pydantic's output for a value that is declared as `Any`.
     """
     return getattr(value, attribute) is not None or attribute not in getattr(value, "__absent__", ())
 

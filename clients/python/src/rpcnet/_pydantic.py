@@ -31,7 +31,9 @@ def _change(attributes: Sequence[str], schema: dict[str, Any]) -> None:
     for field in fields:
         if field["schema"].get("default", _MISSING) is None:
             del field["schema"]["default"]
-            field["schema"]["default_factory"] = _missing
+            field["schema"].update(default_factory=_missing, validate_default=False)
+    # To validate an instance again, pydantic copies its attributes, and so takes each unset field for a given `None`.
+    owner["revalidate_instances"] = "never"
 
     def note_unset(validated: tuple[dict[str, Any], Any]) -> tuple[dict[str, Any], Any]:
         values, rest = validated
