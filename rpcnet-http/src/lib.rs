@@ -62,8 +62,8 @@
 //! response always has the list of numbers. So the OpenAPI document offers base64 for arguments, but not for the fields
 //! of types, which responses share.
 //!
-//! The gateway decodes base64 only where the description of a type shows binary data. **In these places, the handler
-//! gets the four bytes of the text `aGk=` instead**, so send a list:
+//! The gateway decodes base64 only where the description of a type shows binary data. In these places, the server
+//! refuses a string, so send a list:
 //!
 //! - in an untagged enum
 //! - in a type with `#[serde(tag)]` or `flatten` that does not derive `JsonSchema`

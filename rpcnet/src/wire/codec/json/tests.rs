@@ -163,6 +163,26 @@ fn string_does_not_become_buffered_bytes() {
     assert!(item(json!("aGk=")).is_err() && item(json!([104, 105])).is_ok());
 }
 
+#[test]
+fn string_under_an_alias_does_not_become_buffered_bytes() {
+    #[derive(Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    enum Operation {
+        Put {
+            #[serde(alias = "content", default)]
+            data: Bytes,
+            #[serde(alias = "chunks", default)]
+            parts: Vec<Bytes>,
+        },
+    }
+    let is_accepted = |name: &str, value: Value| {
+        let text = json!({ "type": "Put", name: value, "comment": "no" }).to_string();
+        super::decode_item::<Operation>(text.as_bytes(), &crate::wire::codec::ValueMemory::unlimited()).is_ok()
+    };
+    assert!(!is_accepted("content", json!("aGk=")) && !is_accepted("chunks", json!([[1], "aGk="])));
+    assert!(is_accepted("content", json!([104, 105])) && is_accepted("chunks", json!([[104, 105]])));
+}
+
 fn written<T: Payload>(value: &T) -> Result<String, RpcError> {
     let mut out = Vec::new();
     super::encode(value, usize::MAX, &mut out).map(|()| String::from_utf8(out).expect("text"))

@@ -3,11 +3,11 @@
 //! The JSON reader refuses a string in the place of bytes, because its sender has probably meant base64. Within a value
 //! that serde buffers, the reader does not know the type, and `Bytes` would take the letters of the string.
 
-use std::io;
+use std::{collections::BTreeSet, io};
 
 use serde::de::Error as _;
 use serde_json::{
-    Error, Serializer, Value,
+    Error, Map, Serializer, Value,
     ser::{CompactFormatter, Formatter},
 };
 
@@ -81,11 +81,34 @@ fn find(sent: &Value, decoded: &Value) -> Option<String> {
             let mut pairs = sent.iter().zip(decoded).enumerate();
             pairs.find_map(|(index, (sent, decoded))| Some(format!("[{index}]{}", find(sent, decoded)?)))
         }
-        (Value::Object(sent), _) => {
-            sent.iter().find_map(|(name, sent)| Some(format!(".{name}{}", find(sent, decoded.get(name)?)?)))
+        (Value::Object(sent), Value::Object(decoded)) => {
+            // An entry that was sent under an alias has another name, so only its content identifies it.
+            let mut renamed = BTreeSet::new();
+            for (_, value) in decoded.iter().filter(|(name, _)| !sent.contains_key(*name)) {
+                add_bytes(value, &mut renamed);
+            }
+            sent.iter().find_map(|(name, sent)| match decoded.get(name) {
+                Some(decoded) => Some(format!(".{name}{}", find(sent, decoded)?)),
+                None => has_any(sent, &renamed).then(|| format!(".{name}")),
+            })
         }
         _ => None,
     }
+}
+
+/// Adds the text of all binary data in `decoded` to `found`.
+fn add_bytes<'a>(decoded: &'a Value, found: &mut BTreeSet<&'a str>) {
+    found.extend(decoded.get(BYTES).and_then(Value::as_str));
+    parts(decoded).for_each(|part| add_bytes(part, found));
+}
+
+/// Returns whether `sent` contains one of the `texts` as a string.
+fn has_any(sent: &Value, texts: &BTreeSet<&str>) -> bool {
+    sent.as_str().is_some_and(|text| texts.contains(text)) || parts(sent).any(|part| has_any(part, texts))
+}
+
+fn parts(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten().chain(value.as_object().into_iter().flat_map(Map::values))
 }
 
 /// The key under which [`Watching`] writes bytes as text.
