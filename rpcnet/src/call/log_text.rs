@@ -33,7 +33,7 @@ static DECLARED_NAMES: Mutex<BTreeSet<Box<str>>> = Mutex::new(BTreeSet::new());
 fn split_before_path(text: &str) -> Option<(&str, &str)> {
     let after = |start: &str| text.find(start).map(|at| at + start.len());
     let after_name = |start| after(start).and_then(|at| Some(at + text[at..].find(NAME_END)? + NAME_END.len()));
-    let of_type = after(INVALID_ARGUMENT).filter(|at| {
+    let of_type = text.match_indices(INVALID_ARGUMENT).map(|(at, start)| at + start.len()).find(|at| {
         let name = text[*at..].strip_prefix('`').and_then(|rest| rest.split_once('`'));
         name.is_some_and(|(_, rest)| rest.starts_with(": "))
     });
@@ -124,6 +124,10 @@ mod tests {
             (
                 "Shop.buy: invalid argument `order.by_owner.ada@b.c.4111`: 41 is no card, expected 42",
                 "Shop.buy: invalid argument `order.by_owner.*.*.*`: the value is refused",
+            ),
+            (
+                "invalid argument for the payment: invalid argument `order`: 41 is no card",
+                "invalid argument for the payment: invalid argument `order`: the value is refused",
             ),
             (
                 "cannot decode the arguments: `order`: missing field `id`; check the versions",
