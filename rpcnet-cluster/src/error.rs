@@ -43,7 +43,7 @@ pub enum JoinError {
     NoSeeds,
     /// No seed responded in time. The node keeps trying to join.
     #[error(
-        "no response from any of the seeds{} within {seconds} s: check that they are running, that names, ports and cluster keys match, and that UDP is not blocked (this node keeps trying)",
+        "no response from any of the seeds{} within {seconds} s: check that they are running, that names, ports and cluster keys match, that UDP is not blocked, and that no other node has this id (this node keeps trying)",
         list(seeds)
     )]
     #[non_exhaustive]

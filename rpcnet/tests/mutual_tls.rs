@@ -194,7 +194,7 @@ async fn methods_refuse_callers_that_the_trait_does_not_allow() {
     for error in errors {
         assert_eq!((error.kind(), error.executed()), (ErrorKind::PermissionDenied, Executed::No), "{error}");
     }
-    expect_log("may not call `Ledger.post` (its certificate is for `spiffe://prod/orders`)").await;
+    expect_log("may not call `Ledger.post` (the client is `spiffe://prod/orders`)").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

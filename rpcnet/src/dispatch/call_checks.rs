@@ -250,7 +250,7 @@ impl Gate {
     #[cold]
     fn deny(&self, route: &MethodRoute) -> Reply {
         if let Some(share) = self.share() {
-            let names = self.origin.identity.as_ref().map(|identity| format!("its certificate is for {identity}"));
+            let names = self.origin.identity.as_ref().map(|identity| format!("the client is {identity}"));
             let caller = match route.allowed_peers {
                 [] => "a worker that has dialed in needs the `allow` of a forwarded service",
                 _ => names.as_deref().unwrap_or("the client has no certificate"),

@@ -235,6 +235,17 @@ async fn proxy_resolves_the_name_and_sees_only_its_own_credentials() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn timeout_names_a_silent_proxy() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let proxy = listener.local_addr().expect("an address");
+    let config = ClientConfig::without_tls()
+        .with_websocket_proxy(Some(&format!("http://ada:secret@{proxy}")))
+        .with_connect_timeout(std::time::Duration::from_millis(100));
+    let error = connect("ws://rpc.invalid", config).await.expect_err("no answer").to_string();
+    assert!(error.contains(&format!("proxy {proxy}")) && !error.contains("secret"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_wss_can_opt_into_tls_12() {
     let (_server, addr) = start_plaintext().await;
     let CertifiedKey { certificate, key } = self_signed(&localhost());

@@ -43,7 +43,8 @@ pub(super) fn socket_error(error: io::Error) -> RpcError {
     }
     let failure = match error.kind() {
         UnexpectedEof | ConnectionReset | ConnectionAborted | BrokenPipe => lost(
-            "connection lost: the peer or a proxy closed the socket; check that the peer runs, and is not at a limit",
+            "connection lost: the peer or a proxy closed the socket; check that the peer runs, admits this client, and \
+             is not at a limit",
         )
         .by_refusal(),
         _ => lost(format!("connection lost: {error}")),

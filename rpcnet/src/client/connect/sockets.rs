@@ -42,6 +42,11 @@ pub(in crate::client) async fn connect(
             Some(refused) => (false, refused.at(target)),
             None => (is_silent, error),
         };
+        #[cfg(feature = "websocket")]
+        let error = match config.proxy_for(target.route()).filter(|_| is_silent) {
+            Some(proxy) => error.followed_by(format_args!(", and that the {proxy} answers")),
+            None => error,
+        };
         let error = match tcp {
             Some(tcp) if is_silent && tcp.kind() == ErrorKind::Tls => tcp.at(format_args!("{error}; over TCP")),
             Some(tcp) => error.followed_by(format_args!("; over TCP: {tcp}")),

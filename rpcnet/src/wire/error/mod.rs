@@ -123,7 +123,7 @@ pub enum Executed {
     No,
     /// The handler may have run: the call was sent, but no response arrived.
     Maybe,
-    /// The handler has run, at least in part.
+    /// The handler has run, at least in part, or an interceptor of the server has failed in its place.
     Yes,
 }
 
