@@ -21,6 +21,7 @@ pub mod attempts {
         Admission, CallAttempts, Choice, Delivery, Failure, Prospect, RequestSize, Route, Running, Timing, make_call,
         start_stream,
     };
+    pub use crate::sys::ClientRuntime;
 }
 
 /// Calls of methods that are known only at run time.

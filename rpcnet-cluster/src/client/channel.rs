@@ -219,7 +219,7 @@ impl ClusterChannel {
         let answer = async {
             let call = UnaryCall::raw(name, self.properties().default_timeout(), idempotent);
             let route = || ClusterRoute::new(self, name, AnyCall::Unary(&call));
-            make_call(route, &call, &mut Raw(message)).await?.into_result()
+            make_call(self.handle().runtime, route, &call, &mut Raw(message)).await?.into_result()
         };
         answer.await.map_err(|error| error.in_call(name.to_owned()))
     }
@@ -232,12 +232,13 @@ impl ClusterChannel {
 
     #[inline]
     fn start_unary<'a>(&'a self, call: &'a UnaryCall, request: AnyRequest<'a>) -> Pending<'a, Response> {
-        make_call(move || ClusterRoute::new(self, call.method(), AnyCall::Unary(call)), call, request)
+        let route = move || ClusterRoute::new(self, call.method(), AnyCall::Unary(call));
+        make_call(self.handle().runtime, route, call, request)
     }
 
     fn start_streaming<'a>(&'a self, call: &'a StreamingCall, first: Option<&'a [u8]>) -> Pending<'a, Halves> {
         match ClusterRoute::new(self, call.method(), AnyCall::Streaming(call)) {
-            Ok(route) => start_stream(route, call, first),
+            Ok(route) => start_stream(self.handle().runtime, route, call, first),
             Err(error) => Box::pin(ready(Err(error))),
         }
     }

@@ -34,7 +34,10 @@ mod worker_group;
 use std::{fmt, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use rpcnet::{__internal::random::random, ClientConfig, ErrorKind, Executed, RpcError, Target};
+use rpcnet::{
+    __internal::{attempts::ClientRuntime, random::random},
+    ClientConfig, ErrorKind, Executed, RpcError, Target,
+};
 
 pub use builder::ClusterClientBuilder;
 pub use channel::ClusterChannel;
@@ -203,7 +206,7 @@ impl ClusterClient {
         let connections = ConnectionManager::new(Arc::clone(&shared), known, WorkerTracker::new(random()));
         let connections = tokio::spawn(connections.run()).abort_handle();
         let source = tokio::spawn(source.run(updates)).abort_handle();
-        Self { handle: Arc::new(Handle { shared, registry, connections, source }) }
+        Self { handle: Arc::new(Handle { shared, registry, connections, source, runtime: ClientRuntime::current() }) }
     }
 
     /// Returns a channel to the workers that match `filter`, for use with a generated client:

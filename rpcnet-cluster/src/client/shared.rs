@@ -5,7 +5,9 @@ use std::{sync::Arc, time::Duration};
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, RwLock};
 use rpcnet::{
-    __internal::{channel::Properties, connection::HedgePermits, queue::Queue, timing::timeout},
+    __internal::{
+        attempts::ClientRuntime, channel::Properties, connection::HedgePermits, queue::Queue, timing::timeout,
+    },
     ClientConfig,
 };
 use tokio::{
@@ -34,6 +36,7 @@ pub(super) struct Handle {
     pub(super) registry: Option<Registry>,
     pub(super) connections: AbortHandle,
     pub(super) source: AbortHandle,
+    pub(super) runtime: ClientRuntime,
 }
 
 /// The state that the tasks of a client share with its [`Handle`].

@@ -18,11 +18,12 @@ impl RawChannel for Client {
     }
 
     fn unary<'a>(&'a self, call: &'a UnaryCall, request: AnyRequest<'a>) -> Pending<'a, Response> {
-        make_call(move || Ok(ServerRoute::new(&self.shared.managed, AnyCall::Unary(call))), call, request)
+        let route = move || Ok(ServerRoute::new(&self.shared.managed, AnyCall::Unary(call)));
+        make_call(self.shared.runtime, route, call, request)
     }
 
     fn streaming<'a>(&'a self, call: &'a mut StreamingCall, first: Option<&'a [u8]>) -> Pending<'a, Halves> {
-        start_stream(ServerRoute::new(&self.shared.managed, AnyCall::Streaming(call)), call, first)
+        start_stream(self.shared.runtime, ServerRoute::new(&self.shared.managed, AnyCall::Streaming(call)), call, first)
     }
 
     fn next_change(&self, _: u64) -> BoxFuture<'_, ()> {

@@ -13,7 +13,7 @@ use crate::{
     config::WhileDown,
     dispatch::Host,
     session::{Connection, ConnectionHealth, Duplex, LateListener, LoadListener, Session},
-    sys::spawn,
+    sys::{ClientRuntime, spawn},
     wire::ResponseLimits,
 };
 
@@ -80,6 +80,7 @@ impl Client {
             managed,
             properties,
             upkeep: Upkeep::Reverse(load),
+            runtime: ClientRuntime::current(),
             #[cfg(plugin)]
             process: None,
         };

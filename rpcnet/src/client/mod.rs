@@ -45,7 +45,7 @@ use crate::{
     call::{CallsBack, Raw, UnaryCall},
     channel::{Properties, RawChannel},
     session::{Connection, LateListener, LoadReports, tasks_dropped},
-    sys::{AbortHandle, Instant, spawn, timeout},
+    sys::{AbortHandle, ClientRuntime, Instant, spawn, timeout},
 };
 use connect::{ATTEMPTS, Preferred, connect, is_permanent, timed_out};
 use offer::{Offer, Services};
@@ -124,6 +124,7 @@ pub(crate) struct Shared {
     managed: Arc<ManagedConnection>,
     properties: Properties,
     upkeep: Upkeep,
+    runtime: ClientRuntime,
     #[cfg(plugin)]
     process: Option<crate::config::ProcessSlot>,
 }
@@ -274,6 +275,7 @@ impl Client {
                 managed,
                 properties,
                 upkeep,
+                runtime: ClientRuntime::current(),
                 #[cfg(plugin)]
                 process,
             }

@@ -15,7 +15,7 @@ pub(crate) use tokio::{
     time::{Instant, Sleep},
 };
 use tokio::{
-    runtime::{Builder, EnterGuard, Handle, RuntimeFlavor},
+    runtime::{Builder, EnterGuard, Handle, Id, RuntimeFlavor},
     time::{self, Timeout},
 };
 
@@ -37,15 +37,32 @@ thread_local! {
     static CAUGHT_UP_AT: Cell<Option<Instant>> = const { Cell::new(None) };
 }
 
-/// Returns whether the sockets of the current runtime may not have been read for a while. A runtime with one thread
-/// runs only during `block_on`, and polls that future before anything else.
-#[inline]
-pub(crate) fn may_have_paused() -> bool {
-    /// No server can restart within less time.
-    const PAUSE_MIN: Duration = Duration::from_millis(20);
-    tokio::task::try_id().is_none()
-        && Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::CurrentThread)
-        && CAUGHT_UP_AT.get().is_none_or(|at| at.elapsed() >= PAUSE_MIN)
+/// The runtime on which a client's connections run, if it has one thread.
+#[derive(Clone, Copy, Debug)]
+pub struct ClientRuntime(Option<Id>);
+
+impl ClientRuntime {
+    /// Returns the runtime of a client that starts on this thread.
+    #[must_use]
+    pub fn current() -> Self {
+        let runtime = Handle::try_current().ok();
+        Self(runtime.filter(|runtime| runtime.runtime_flavor() == RuntimeFlavor::CurrentThread).map(|one| one.id()))
+    }
+
+    /// Returns whether the caller is the main future of this runtime, whose sockets may not have been read for a while.
+    /// The runtime runs only during `block_on`, and polls that future before anything else.
+    ///
+    /// The caller of another runtime's client must not yield: it may have blocked its own runtime with a second executor.
+    #[inline]
+    pub(crate) fn may_have_paused(self) -> bool {
+        /// No server can restart within less time.
+        const PAUSE_MIN: Duration = Duration::from_millis(20);
+        self.0.is_some_and(|id| {
+            tokio::task::try_id().is_none()
+                && Handle::try_current().is_ok_and(|runtime| runtime.id() == id)
+                && CAUGHT_UP_AT.get().is_none_or(|at| at.elapsed() >= PAUSE_MIN)
+        })
+    }
 }
 
 /// Lets a runtime with one thread read its sockets, and then run the tasks that this has woken. Calls that start

@@ -8,6 +8,8 @@ use tokio::{
     time::timeout,
 };
 
+use crate::common::executor::block_on;
+
 const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Starts a server on a separate runtime.
@@ -52,6 +54,18 @@ fn call_after_pauses(server: ServerConfigBuilder, client: ClientConfigBuilder) {
         pause();
         let mut items = client.call_server_streaming("streams", "").await.expect("over a new connection");
         assert_eq!(items.next().await.expect("an item").expect("an item"), "an item");
+    });
+}
+
+#[test]
+fn client_of_another_runtime_works_in_a_main_future_that_blocks_its_own() {
+    let (runtime, server) = serve(ServerConfig::development());
+    let config = ClientConfig::development().build().expect("valid");
+    let client = runtime.block_on(Client::connect(server.local_addr(), config)).expect("the server is there");
+    current_thread().block_on(async {
+        assert_eq!(block_on(client.call("echo", "small")).expect("a response"), "small");
+        let mut items = block_on(client.call_server_streaming("streams", "")).expect("a stream");
+        assert_eq!(block_on(items.next()).expect("an item").expect("an item"), "an item");
     });
 }
 

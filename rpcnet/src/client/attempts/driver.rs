@@ -21,7 +21,7 @@ use crate::{
     call::{AnyCall, AnyRequest, Response, StreamingCall, UnaryCall},
     channel::{Halves, Pending},
     session::Connection,
-    sys::{catch_up, may_have_paused},
+    sys::{ClientRuntime, catch_up},
 };
 
 /// Makes a unary call on the route that `route` returns.
@@ -30,6 +30,7 @@ use crate::{
 /// loop, whose future is large. This saves 3% of the instructions of a small call, and 4% of a cluster's.
 #[doc(hidden)]
 pub fn make_call<'a, R: Route + 'a>(
+    runtime: ClientRuntime,
     route: impl FnOnce() -> Result<R, RpcError> + Send + 'a,
     call: &'a UnaryCall,
     message: AnyRequest<'a>,
@@ -38,7 +39,7 @@ pub fn make_call<'a, R: Route + 'a>(
     let place = Box::new_uninit();
     let call = Box::write(place, async move {
         // A request that is written before the server's close is read would fail as `Executed::Maybe`.
-        if may_have_paused() {
+        if runtime.may_have_paused() {
             catch_up().await;
         }
         let route = &mut route()?;
@@ -86,12 +87,13 @@ pub fn make_call<'a, R: Route + 'a>(
 /// Starts a streaming call on `route`. If the call keeps its request, also waits for the start of the response.
 #[doc(hidden)]
 pub fn start_stream<'a>(
+    runtime: ClientRuntime,
     mut route: impl Route + 'a,
     call: &'a StreamingCall,
     first: Option<&'a [u8]>,
 ) -> Pending<'a, Halves> {
     Box::pin(async move {
-        if may_have_paused() {
+        if runtime.may_have_paused() {
             catch_up().await;
         }
         match drive_after(First::Unmade, &mut route, Request::Streaming(call, first)).await {

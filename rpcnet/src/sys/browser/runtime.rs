@@ -23,12 +23,25 @@ pub(crate) fn is_elsewhere(_: &Runtime) -> bool {
     false
 }
 
-/// Returns `false`: the event loop always runs.
-pub(crate) fn may_have_paused() -> bool {
-    false
+/// The event loop, on which a client's connections run.
+#[derive(Clone, Copy, Debug)]
+pub struct ClientRuntime;
+
+impl ClientRuntime {
+    /// Returns the only event loop.
+    #[must_use]
+    pub fn current() -> Self {
+        Self
+    }
+
+    /// Returns `false`: the event loop always runs.
+    #[expect(clippy::unused_self, reason = "the signature of the other systems")]
+    pub(crate) fn may_have_paused(self) -> bool {
+        false
+    }
 }
 
-/// Does nothing, for the same reason.
+/// Does nothing, because the event loop always runs.
 pub(crate) fn catch_up() -> impl Future<Output = ()> {
     std::future::ready(())
 }
