@@ -162,7 +162,7 @@ pub(super) struct Resumer {
     step: Step,
     /// `None` unless a director makes the calls for a client, which can resume the stream elsewhere.
     routing: Option<Routing>,
-    /// `None` while a forwarded stream has a worker.
+    /// `None` while a forwarded stream has a worker, or its route function refuses it.
     interruption: Option<Box<Interruption>>,
     /// The server whose handler has started the stream.
     own_server: Option<Arc<Lifecycle>>,
@@ -208,15 +208,31 @@ impl Resumer {
     }
 
     /// Chooses the channel for the next call of a forwarded stream. After a refusal, the stream keeps its channel,
-    /// because the route function may only accept a worker that is listed, or a ticket that is unused.
+    /// because the route function may only accept a worker that is listed, or a ticket that is unused. It also stays
+    /// with this director, because the same refusal of its caller's resumption would end it.
     fn route(&mut self, request: &[u8]) {
         let Some(routing) = &self.routing else { return };
-        if let Ok(channel) = (routing.route)(request) {
-            self.channel = channel;
-        }
+        let Ok(channel) = (routing.route)(request) else {
+            self.interruption = None;
+            return;
+        };
+        self.channel = channel;
         let since = self.interruption.as_ref().map_or_else(Instant::now, |earlier| earlier.since);
         let (own, all, call) = (self.channel.clone(), routing.workers.clone(), self.call.clone());
         self.interruption = Some(Box::new(Interruption { since, own, all, call }));
+    }
+
+    /// Returns whether the caller of a forwarded stream should resume it. The route function decides once more, because
+    /// it may have accepted the last call while the lost worker was still listed.
+    fn confirm_stranded(&mut self, position: Option<&dyn NextRequest>) -> bool {
+        let has_stranded = |this: &Self| this.interruption.as_deref().is_some_and(Interruption::has_stranded);
+        if !has_stranded(self) {
+            return false;
+        }
+        if let Some(request) = next_request(position) {
+            self.route(&request);
+        }
+        has_stranded(self)
     }
 
     /// Makes the next call after `error`, or returns the error with which the stream ends. Without a `position`, it
@@ -351,7 +367,7 @@ impl Resumer {
                         self.interruption = None;
                         self.watch(stream, MOVE_AGAIN_AFTER);
                     }
-                    (Err(_), _) if self.interruption.as_ref().is_some_and(|it| it.has_stranded()) => {
+                    (Err(error), _) if !error.is_abandoned() && self.confirm_stranded(position) => {
                         self.resume(stream, stranded(), None)?;
                     }
                     (Err(error), _) => {
