@@ -3,7 +3,14 @@
 //! The losses of a stream may also be a coincidence, as in a rolling restart. So a stream ends only after a trial: it
 //! stays away until no worker crashes any more, and then loses the next one after the same time as the last.
 
-use std::{future::pending, sync::Arc, time::Duration};
+use std::{
+    future::pending,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use futures::future::join_all;
 use rpcnet::{
@@ -20,19 +27,45 @@ use super::{
     route::ClusterRoute,
     worker_group::{Group, Member, Snapshot},
 };
+use crate::dial_in::ReportedFate;
 
-/// Records that a stream was sent to `member`.
-pub(super) fn record_visit(call: &StreamingCall, member: &Member) {
-    if call.is_repeatable() {
-        let health = Arc::clone(member.connection.health());
-        let mut recoveries_at_end = None;
-        let fate = move || {
-            // The first look is at the end of the visit. The silence of a worker that answers after that was no loss.
-            let has_recovered = *recoveries_at_end.get_or_insert_with(|| health.recoveries()) != health.recoveries();
-            Some(health.fate()).filter(|fate| *fate == Fate::Broken || !has_recovered).unwrap_or(Fate::Drained)
-        };
-        call.visits().add(member.worker.key(), member.worker.info().generation, fate);
+/// A stream's visit to a worker of another director.
+pub(super) struct RemoteVisit {
+    reported: ReportedFate,
+    /// Whether the stream's error says that the director has lost the worker. The report comes later, and not at all if
+    /// the worker returns quickly.
+    has_broken: AtomicBool,
+}
+
+impl RemoteVisit {
+    pub(super) fn on_failure(&self, error: &RpcError) {
+        self.has_broken.store(error.is_loss() && error.is_behind_director(), Ordering::Relaxed);
     }
+
+    /// Returns the fate of the worker's connection to its director.
+    fn fate(&self) -> Fate {
+        let reported = self.reported.get();
+        if reported != Fate::Drained && self.has_broken.load(Ordering::Relaxed) { Fate::Broken } else { reported }
+    }
+}
+
+/// Records that a stream was sent to `member`. Returns the visit if it needs to know the stream's error.
+pub(super) fn record_visit(call: &StreamingCall, member: &Member) -> Option<Arc<RemoteVisit>> {
+    if !call.is_repeatable() {
+        return None;
+    }
+    let visit = member.reported_fate().cloned();
+    let visit = visit.map(|reported| Arc::new(RemoteVisit { reported, has_broken: AtomicBool::new(false) }));
+    let (health, remote) = (Arc::clone(member.connection.health()), visit.clone());
+    let mut recoveries_at_end = None;
+    let fate = move || {
+        // The first look is at the end of the visit. The silence of a worker that answers after that was no loss.
+        let has_recovered = *recoveries_at_end.get_or_insert_with(|| health.recoveries()) != health.recoveries();
+        let own = Some(health.fate()).filter(|fate| *fate == Fate::Broken || !has_recovered).unwrap_or(Fate::Drained);
+        remote.as_deref().map(RemoteVisit::fate).filter(|fate| *fate != Fate::Open).unwrap_or(own)
+    };
+    call.visits().add(member.worker.key(), member.worker.info().generation, fate);
+    visit
 }
 
 impl ClusterRoute<'_> {
@@ -124,7 +157,8 @@ fn broken_by(call: &StreamingCall) -> Vec<PastVisit> {
 /// Returns the visits whose workers a stream has lost since its last progress.
 fn lost_by(call: &StreamingCall, snapshot: &Snapshot) -> Vec<PastVisit> {
     let run_of = |key: u64| {
-        let mut connected = snapshot.members().iter().filter(|member| member.connection.health().fate() == Fate::Open);
+        let is_open = |member: &Member| member.connection.health().fate() == Fate::Open && !member.is_lost();
+        let mut connected = snapshot.members().iter().filter(|member| is_open(member));
         connected.find(|member| member.worker.key() == key).map(|member| member.worker.info().generation)
     };
     call.visits().past().into_iter().filter(|visit| visit.is_lost(run_of(visit.worker))).collect()

@@ -299,10 +299,9 @@ impl<'a> Route for ClusterRoute<'a> {
             hedge.on_second_attempt(attempt.unsent_hedge.take());
         }
         let AnyCall::Streaming(call) = self.call else { return None };
-        if attempt.tracker.role != Role::InOwnSlot {
-            losses::record_visit(call, &attempt.tracker.picked);
-        }
-        Some(Box::new(StreamTracker::new(&mut attempt.tracker, call)))
+        let is_visit = attempt.tracker.role != Role::InOwnSlot;
+        let visit = if is_visit { losses::record_visit(call, &attempt.tracker.picked) } else { None };
+        Some(Box::new(StreamTracker::new(&mut attempt.tracker, call, visit)))
     }
 
     #[inline]

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use super::{
     keyed_stream::KeyedStream,
+    losses::RemoteVisit,
     observer::AttemptResult,
     outcomes::{is_failure_after_start, outcome_of},
     tracker::Tracker,
@@ -25,11 +26,12 @@ pub(super) struct StreamTracker {
     /// The time by which the response must begin, or `None` for uploads without a deadline.
     begins_by: Option<Instant>,
     key: Option<Arc<KeyedStream>>,
+    visit: Option<Arc<RemoteVisit>>,
 }
 
 impl StreamTracker {
     /// Takes over the attempt of `call`, which has been sent.
-    pub(super) fn new(attempt: &mut Tracker<'_>, call: &StreamingCall) -> Self {
+    pub(super) fn new(attempt: &mut Tracker<'_>, call: &StreamingCall, visit: Option<Arc<RemoteVisit>>) -> Self {
         let start = attempt.hand_over(call.method());
         let worker = &start.picked.worker;
         let is_upload = call.has_single_response();
@@ -38,6 +40,7 @@ impl StreamTracker {
             lasting: is_upload.then(|| worker.begin_call()),
             begins_by: if is_upload { call.deadline() } else { Some(call.start_deadline()) },
             key: KeyedStream::of(&start.channel, &start.picked, call).map(Arc::new),
+            visit,
             start,
         }
     }
@@ -56,6 +59,9 @@ impl StreamObserver for StreamTracker {
     }
 
     fn on_end(&mut self, failure: Option<&RpcError>) {
+        if let Some((visit, error)) = self.visit.as_ref().zip(failure) {
+            visit.on_failure(error);
+        }
         let Tracker { channel, picked, version_id, began, .. } = &self.start;
         if failure.is_some_and(|error| error.kind() == ErrorKind::UnknownMethod && !error.is_behind_director()) {
             channel.shared().on_missing_method(&picked.connection.missing, *version_id);

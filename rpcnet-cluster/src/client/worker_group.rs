@@ -19,6 +19,7 @@ use super::{
 use crate::{
     Filter,
     balance::{Balancer, CandidateOptions, Candidates, PickRequest, TriedWorkers, Worker},
+    dial_in::{Lent, ReportedFate},
 };
 
 /// The workers that match one filter. There is one group for each filter in use.
@@ -81,9 +82,18 @@ pub(super) struct Member {
 }
 
 impl Member {
-    /// Returns whether the connection has broken or is silent.
+    /// Returns the fate of the worker's own connection, if it has dialed in to another director.
+    pub(super) fn reported_fate(&self) -> Option<&ReportedFate> {
+        match &self.worker.info().lent {
+            Some(Lent::ViaDirector(detour)) => Some(&detour.fate),
+            _ => None,
+        }
+    }
+
+    /// Returns whether a connection on the way to the worker has broken or is silent.
     pub(super) fn is_lost(&self) -> bool {
-        matches!(self.connection.health().fate(), Fate::Broken | Fate::Silent)
+        let is_lost = |fate| matches!(fate, Fate::Broken | Fate::Silent);
+        is_lost(self.connection.health().fate()) || self.reported_fate().is_some_and(|fate| is_lost(fate.get()))
     }
 }
 

@@ -10,8 +10,8 @@ use rpcnet::{__internal::connection::Connection, Client};
 use tokio::time::Instant;
 
 use super::{
-    Lent,
-    report::{Presence, Report},
+    Detour, Lent,
+    report::{Presence, Report, ReportedFate},
 };
 use crate::{NodeId, Tags, WorkerInfo};
 
@@ -54,6 +54,7 @@ struct Remote {
     /// The worker's number for its connection.
     number: u64,
     presence: Presence,
+    fate: ReportedFate,
     /// The index of the link's connection that its calls use.
     index: usize,
 }
@@ -150,9 +151,13 @@ impl Link {
                 continue;
             };
             self.assigned += usize::from(before.is_none());
-            let index = before.map_or(self.assigned % LINK_CONNECTIONS, |before| before.index);
+            let index = before.as_ref().map_or(self.assigned % LINK_CONNECTIONS, |before| before.index);
+            let fate = match before.filter(|before| before.worker.generation == report.run) {
+                Some(before) => before.fate.followed_by(report.fate()),
+                None => ReportedFate::new(report.fate()),
+            };
             let worker = WorkerInfo { generation: report.run, tags, ..WorkerInfo::new(id.clone(), report.addr) };
-            let mut remote = Remote { worker, number: report.connection, presence: report.presence, index };
+            let mut remote = Remote { worker, number: report.connection, presence: report.presence, fate, index };
             remote.lend(self.state, &self.connections);
             self.workers.insert(id, remote);
         }
@@ -199,6 +204,6 @@ impl Remote {
     fn lend(&mut self, state: State, connections: &[Weak<Connection>; LINK_CONNECTIONS]) {
         let answers = state == State::Following && self.presence == Presence::Answers;
         let connection = if answers { Weak::clone(&connections[self.index]) } else { Weak::new() };
-        self.worker.lent = Some(Lent::ViaDirector(connection));
+        self.worker.lent = Some(Lent::ViaDirector(Detour { director: connection, fate: self.fate.clone() }));
     }
 }

@@ -28,6 +28,7 @@ pub use accepted::Directors;
 pub use director::{DialInWorkers, Registration};
 use futures::Stream;
 pub(crate) use registry::Registry;
+pub(crate) use report::ReportedFate;
 use report::Update;
 use rpcnet::{
     __internal::connection::{Connection, LoadListener},
@@ -72,16 +73,23 @@ pub(crate) enum Lent {
     /// The director's client for a connection that the worker has opened.
     DialedIn(Client),
     /// A connection to the director to which the worker has dialed in.
-    ViaDirector(Weak<Connection>),
+    ViaDirector(Detour),
     /// A worker's connection to a director.
     Outgoing(Weak<Connection>),
+}
+
+/// The way to a worker of another director.
+#[derive(Clone, Debug)]
+pub(crate) struct Detour {
+    director: Weak<Connection>,
+    pub(crate) fate: ReportedFate,
 }
 
 impl Lent {
     pub(crate) fn connection(&self, worker: &NodeId, listener: Arc<dyn LoadListener>) -> Option<Arc<Connection>> {
         match self {
             Self::DialedIn(client) => client.reverse_connection(listener),
-            Self::ViaDirector(director) => Some(director.upgrade()?.to_worker(worker.text())),
+            Self::ViaDirector(Detour { director, .. }) => Some(director.upgrade()?.to_worker(worker.text())),
             Self::Outgoing(director) => director.upgrade(),
         }
     }
@@ -91,9 +99,10 @@ impl PartialEq for Lent {
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::DialedIn(one), Self::DialedIn(other)) => one.is_same(other),
-            (Self::ViaDirector(one), Self::ViaDirector(other)) | (Self::Outgoing(one), Self::Outgoing(other)) => {
-                one.ptr_eq(other)
+            (Self::ViaDirector(one), Self::ViaDirector(other)) => {
+                one.director.ptr_eq(&other.director) && one.fate == other.fate
             }
+            (Self::Outgoing(one), Self::Outgoing(other)) => one.ptr_eq(other),
             _ => false,
         }
     }

@@ -1,8 +1,9 @@
 //! The messages with which a director describes its workers to the others. This module performs no IO.
 
-use std::{collections::BTreeMap, net::SocketAddr};
+use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
 
-use rpcnet::__internal::connection::ConnectionHealth;
+use parking_lot::Mutex;
+use rpcnet::__internal::{channel::Fate, connection::ConnectionHealth};
 use serde::{Deserialize, Serialize};
 
 /// A worker that has dialed in to the reporting director.
@@ -14,6 +15,51 @@ pub(super) struct Report {
     pub(super) addr: SocketAddr,
     pub(super) tags: BTreeMap<String, String>,
     pub(super) presence: Presence,
+    /// Whether the connection was drained, so that the worker's streams are not to blame for its loss.
+    pub(super) has_drained: bool,
+}
+
+impl Report {
+    /// Returns the fate of the worker's connection. A broken one counts as silent: its streams learn of the break from
+    /// their errors.
+    pub(super) fn fate(&self) -> Fate {
+        match self.presence {
+            Presence::Answers => Fate::Open,
+            _ if self.has_drained => Fate::Drained,
+            Presence::Silent | Presence::Lost => Fate::Silent,
+        }
+    }
+}
+
+/// The fate of a worker's connection to another director, which the health of the link to that director does not show.
+/// Clones share it, and only they are equal.
+#[derive(Clone, Debug)]
+pub(crate) struct ReportedFate(Arc<Mutex<Fate>>);
+
+impl ReportedFate {
+    pub(super) fn new(fate: Fate) -> Self {
+        Self(Arc::new(Mutex::new(fate)))
+    }
+
+    pub(crate) fn get(&self) -> Fate {
+        *self.0.lock()
+    }
+
+    /// Applies a further report of the same process. A worker that returns starts anew, because its next loss does not
+    /// concern the streams that have left it.
+    pub(super) fn followed_by(self, fate: Fate) -> Self {
+        let before = self.get();
+        if (before, fate) != (Fate::Drained, Fate::Open) {
+            *self.0.lock() = fate;
+        }
+        if before != Fate::Open && fate == Fate::Open { Self::new(fate) } else { self }
+    }
+}
+
+impl PartialEq for ReportedFate {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
 }
 
 /// The state of a worker's connection. A greater one is better.

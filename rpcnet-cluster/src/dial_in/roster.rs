@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use rpcnet::{__internal::connection::ConnectionHealth, Context, ErrorKind, Executed, RpcError};
+use rpcnet::{
+    __internal::{channel::Fate, connection::ConnectionHealth},
+    Context, ErrorKind, Executed, RpcError,
+};
 use tokio::time::Instant;
 
 use super::{
@@ -54,8 +57,9 @@ impl Entry {
     pub(super) fn report(&self) -> (String, Report) {
         let WorkerInfo { id, generation, addr, tags, .. } = &self.worker;
         let tags = tags.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-        let presence = Presence::of(&self.health);
-        (id.as_str().to_owned(), Report { run: *generation, connection: self.connection, addr: *addr, tags, presence })
+        let (presence, has_drained) = (Presence::of(&self.health), self.health.fate() == Fate::Drained);
+        let report = Report { run: *generation, connection: self.connection, addr: *addr, tags, presence, has_drained };
+        (id.as_str().to_owned(), report)
     }
 
     /// Reacts to the best report that other directors have of this name.

@@ -1,14 +1,19 @@
-//! An agent moves from the director `a` to `b`.
+//! An agent moves from the director `a` to `b`, or a stream moves because it has lost its agent.
 
 use std::{future::pending, net::SocketAddr, ops::Range};
 
-use futures::future::join_all;
+use futures::{TryStreamExt, future::join_all};
 use rpcnet::{PlainResponseStream, Target, prelude::*};
-use rpcnet_cluster::{DialIn, NodeId, TestCluster, TestNode, WorkerInfo, WorkerSink, WorkerSource};
-use tokio::{sync::oneshot, time::timeout};
+use rpcnet_cluster::{
+    ClusterClient, DialIn, DialInWorkers, NodeId, TestCluster, TestNode, WorkerInfo, WorkerSink, WorkerSource,
+};
+use tokio::{
+    sync::oneshot,
+    time::{sleep, timeout},
+};
 use turmoil::net::UdpSocket;
 
-use super::{AgentClient, Fleet, Outcome, SECOND, connect, until_reachable};
+use super::{AgentClient, AgentServer, Fleet, MOMENT, Outcome, SECOND, connect, names, until, until_reachable};
 
 /// Not the usual port, to which the test's own node connects too.
 const NAT_PORT: u16 = 9000;
@@ -117,4 +122,80 @@ fn running_agent_is_reachable_while_its_old_connection_is_half_open() {
         };
         check_half_open_move(&cluster, "test", change_network).await
     });
+}
+
+#[test]
+fn stream_waits_for_an_agent_that_its_route_function_refuses_meanwhile() {
+    // A call that waits for its worker was routed before the function began to refuse.
+    for waits_for_ready in [false, true] {
+        Fleet::new(&["test"]).run(&[("web-1", "test")], async move |cluster, fleet| {
+            let node = cluster.node();
+            let workers = DialInWorkers::new(|worker| Ok(worker.tags.clone()));
+            let server = Server::builder(node.server_config().with_calls_to_clients(true).build()?);
+            let server = server.service(workers.service());
+            let agents =
+                ClusterClient::new(workers, node.client_config().with_wait_for_ready(waits_for_ready).build()?);
+            let all = agents.channel("");
+            let only_listed = AgentServer::forward_with(all.clone(), move |_, call| {
+                let name = call.argument::<String>("agent")?;
+                let is_listed = names(&agents).contains(&name);
+                is_listed.then(|| agents.channel_to(name)).ok_or_else(|| RpcError::permission_denied("unknown agent"))
+            });
+            let _director = server.service(only_listed).start().await?;
+            let (first_run, _directors) = fleet.start_agent(node, "db-1", "test").await?;
+            all.wait_for_workers(2).await?;
+            let caller = AgentClient::connect(node.addr_of("test"), node.client_config().build()?).await?;
+            let mut numbers = caller.numbers("db-1".into(), 0, 0).await?;
+            expect(&mut numbers, 0..3).await?;
+            first_run.shutdown_now().await;
+            let restart = async {
+                sleep(6 * SECOND).await;
+                fleet.start_agent(node, "db-1", "test").await
+            };
+            tokio::try_join!(expect(&mut numbers, 3..8), restart).map(drop)
+        });
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Departure {
+    Silence,
+    Disconnection,
+    Drain,
+}
+
+#[test]
+fn stream_is_abandoned_if_it_keeps_losing_agents_of_another_director() {
+    let hosts = ["web-1", "web-2", "web-3", "web-4", "web-5", "web-6"].map(|name| (name, "b"));
+    for departure in [Departure::Silence, Departure::Disconnection, Departure::Drain] {
+        Fleet::new(&["test", "b"]).run(&hosts, async move |cluster, fleet| {
+            let (_server, agents) = fleet.start_director(cluster.node()).await?;
+            agents.channel("").wait_for_workers(hosts.len()).await?;
+            let numbers = AgentClient::new(agents.channel("")).numbers(String::new(), 0, 0).await?;
+            let remove_agents = async {
+                for run in 0..hosts.len() - 1 {
+                    until(|| fleet.run_count() > run).await;
+                    sleep(MOMENT).await;
+                    let agent = fleet.ledger.lock().runs[run].agent.clone();
+                    match departure {
+                        Departure::Silence => cluster.kill(&agent).await,
+                        Departure::Disconnection => {
+                            fleet.ledger.lock().revoked.insert(agent.clone());
+                            agents.disconnect_worker(agent).await.expect("a confirmation");
+                        }
+                        Departure::Drain => cluster.drain(&agent).await,
+                    }
+                }
+                until(|| fleet.run_count() == hosts.len()).await;
+            };
+            let error = tokio::select! {
+                read = numbers.try_collect::<Vec<_>>() => read.expect_err("no end").to_string(),
+                () = remove_agents => String::new(),
+            };
+            let outcome = (fleet.run_count(), error.contains("keeps losing its server"));
+            let expected = if departure == Departure::Drain { (hosts.len(), false) } else { (3, true) };
+            assert_eq!(outcome, expected, "{departure:?}: {error}");
+            Ok(())
+        });
+    }
 }
