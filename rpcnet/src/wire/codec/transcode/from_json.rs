@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use serde::{
     Serialize,
     de::{Error as _, IgnoredAny},
 };
 
-use super::{JsonTokens, enter_container, float, integer, key_text, renamed::Unnamed};
+use super::{JsonTokens, enter_container, float, integer, key_text, pairing::Pairing, renamed::Unnamed, tensor};
 use crate::{
     RpcError,
     wire::codec::{
@@ -26,18 +27,30 @@ use crate::{
 /// Returns an error if the text is invalid, or nested more deeply than `memory` permits.
 pub(crate) fn from_json(text: &[u8], guide: Option<&[u8]>, memory: &ValueMemory<'_>) -> Result<Vec<u8>, RpcError> {
     serde_json::from_slice::<IgnoredAny>(text).map_err(|error| not_converted(DecodeError::custom(error)))?;
-    let convert = |mode| {
+    let convert = |plan: Plan| {
         memory.with_enough_stack(|| {
+            let (tokens, out, pairing) = (JsonTokens(text), Vec::new(), Pairing::default());
             let mut converter =
-                Converter { tokens: JsonTokens(text), out: Vec::new(), memory, mode, is_known: true, has_added: false };
+                Converter { tokens, out, memory, plan, pairing, is_known: true, has_added: false, has_list: false };
             converter.value(guide, 0).map(|()| converter).map_err(not_converted)
         })
     };
-    match convert(Mode::Complete)? {
-        Converter { is_known: false, has_added: true, .. } => Ok(convert(Mode::Keep)?.out),
-        Converter { out, .. } => Ok(out),
+    let mut last = convert(Plan { mode: Mode::Complete, pairs: false, rounds: false })?;
+    if !last.is_known && last.has_list {
+        last = convert(Plan { pairs: true, ..last.plan })?;
     }
+    if !last.is_known && last.has_added {
+        last = convert(Plan { mode: Mode::Keep, ..last.plan })?;
+    }
+    if last.out.len() > text.len().max(WIDENED_BYTES_MAX) {
+        last = convert(Plan { rounds: true, ..last.plan })?;
+    }
+    Ok(last.out)
 }
+
+/// The size up to which a message may outgrow its text, so that a worker with `f64` in place of `f32` gets all digits.
+/// A larger one could exceed the worker's limit, although the text is within it.
+const WIDENED_BYTES_MAX: usize = 1 << 20;
 
 /// Returns whether `text` is a JSON object with a key outside of `names`.
 pub(crate) fn has_other_keys(text: &[u8], names: &[&str]) -> bool {
@@ -56,15 +69,28 @@ enum Mode {
     Keep,
 }
 
+/// The choices for one attempt at the conversion.
+#[derive(Clone, Copy)]
+struct Plan {
+    mode: Mode,
+    /// Whether elements get their guides by content instead of position.
+    pairs: bool,
+    /// Whether a number becomes the guide's `f32` if it is the shortest text of one.
+    rounds: bool,
+}
+
 struct Converter<'a> {
     tokens: JsonTokens<'a>,
     out: Vec<u8>,
     memory: &'a ValueMemory<'a>,
-    mode: Mode,
+    plan: Plan,
+    pairing: Pairing,
     /// Whether the guide has contained all values so far.
     is_known: bool,
     /// Whether [`Mode::Complete`] has taken a value from the guide.
     has_added: bool,
+    /// Whether an array with a guide has had several elements.
+    has_list: bool,
 }
 
 impl Converter<'_> {
@@ -82,12 +108,23 @@ impl Converter<'_> {
             BTreeMap::new()
         });
         let is_tensor = self.is_tensor(&known);
+        let dtype = known.get("dtype").map(|&(_, dtype)| dtype).unwrap_or_default();
         let (start, mut length) = (self.out.len(), 0);
         let mut unnamed = None;
         while self.tokens.has_next() {
             let name = string(self.tokens.token())?;
             if is_tensor && name == "values" {
-                self.tokens.value();
+                let values = self.tokens.value();
+                if self.plan.pairs
+                    && self.plan.mode == Mode::Keep
+                    && let Some((key, _)) = known.remove("data")
+                {
+                    self.out.extend_from_slice(key);
+                    self.put(&Bytes::from(tensor::data(dtype, values)?))?;
+                    length += 1;
+                }
+                // Another element may have been the origin of the guide's data.
+                self.has_added |= self.plan.pairs;
                 continue;
             }
             let guide = match known.remove(&name) {
@@ -108,7 +145,7 @@ impl Converter<'_> {
         }
         for (name, (key, value)) in known {
             let is_of_tensor = is_tensor && matches!(&*name, "dtype" | "data");
-            if is_of_tensor || self.mode == Mode::Complete {
+            if is_of_tensor || self.plan.mode == Mode::Complete {
                 self.has_added |= !is_of_tensor;
                 self.out.extend_from_slice(key);
                 self.out.extend_from_slice(value);
@@ -128,7 +165,11 @@ impl Converter<'_> {
 
     fn array(&mut self, guide: Option<&[u8]>, depth: u16) -> Result<(), DecodeError> {
         let mut elements = Tokens(guide.unwrap_or_default());
+        let mut paired = None;
         match elements.token() {
+            Ok(Token::Array(length)) if self.plan.pairs => {
+                paired = self.pairing.for_text(self.tokens, elements, length, self.memory)?.map(Vec::into_iter);
+            }
             Ok(Token::Array(_)) => {}
             Ok(Token::Binary(bytes)) if self.skip_bytes(bytes) => {
                 self.out.extend_from_slice(guide.unwrap_or_default());
@@ -138,9 +179,11 @@ impl Converter<'_> {
         }
         let (start, mut length) = (self.out.len(), 0);
         while self.tokens.has_next() {
-            self.value(elements.value().ok(), depth)?;
+            let guide = paired.as_mut().map_or_else(|| elements.value().ok(), |paired| paired.next().flatten());
+            self.value(guide, depth)?;
             length += 1;
         }
+        self.has_list |= length > 1 && guide.is_some();
         self.end(start, EMPTY_ARRAY, length);
         Ok(())
     }
@@ -178,7 +221,7 @@ impl Converter<'_> {
         match guide {
             Some(guide) if guide == written => {}
             Some(guide @ [F32, ..]) if float(guide) == float(written).map(|number| f64::from(number as f32)) => {}
-            Some(guide) if self.mode == Mode::Complete && guide != [NIL] && !have_same_kind(guide, written) => {
+            Some(guide) if self.plan.mode == Mode::Complete && guide != [NIL] && !have_same_kind(guide, written) => {
                 self.out.truncate(start);
                 self.out.extend_from_slice(guide);
                 self.has_added = true;
@@ -188,7 +231,7 @@ impl Converter<'_> {
         Ok(())
     }
 
-    /// Appends a number with all of its digits, which a guide's `f32` may have lost.
+    /// Appends a number with all of its digits, which a guide's `f32` may have lost. See also [`Plan::rounds`].
     fn number(&mut self, token: &[u8], guide: &[u8]) -> Result<(), DecodeError> {
         let is_float = float(guide).is_some();
         if let Some(number) = parse::<i128>(token).filter(|_| !is_float && token != b"-0") {
@@ -202,6 +245,9 @@ impl Converter<'_> {
         }
         match serde_json::from_slice::<f64>(token).map_err(DecodeError::custom)? {
             number if guide.starts_with(&[F32]) && f64::from(number as f32) == number => self.put(&(number as f32)),
+            number if guide.starts_with(&[F32]) && self.plan.rounds && is_text_of_f32(number) => {
+                self.put(&(number as f32))
+            }
             number => self.put(&number),
         }
     }
@@ -209,6 +255,11 @@ impl Converter<'_> {
     fn put(&mut self, value: &impl Serialize) -> Result<(), DecodeError> {
         encode(value, &mut self.out).map_err(DecodeError::custom)
     }
+}
+
+/// Returns whether the shortest text of the nearest `f32` has this value.
+fn is_text_of_f32(number: f64) -> bool {
+    format!("{:e}", number as f32).parse() == Ok(number)
 }
 
 /// Returns the entries of a guide by the text of their keys, or `None` if it is no map.
@@ -230,6 +281,6 @@ pub(super) fn string(token: &[u8]) -> Result<String, DecodeError> {
     serde_json::from_slice(token).map_err(DecodeError::custom)
 }
 
-fn parse<T: std::str::FromStr>(token: &[u8]) -> Option<T> {
+pub(super) fn parse<T: std::str::FromStr>(token: &[u8]) -> Option<T> {
     str::from_utf8(token).ok()?.parse().ok()
 }

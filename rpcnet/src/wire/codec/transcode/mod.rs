@@ -5,9 +5,14 @@
 //! through types that may be older or newer. Where there is no guide, values take their plainest form.
 //!
 //! If the guide contains all of the source, the result also gets the guide's defaults for missing fields.
+//!
+//! The elements of an array first get their guides by position. If the guide then lacks something, a set may have
+//! reordered them, so the conversion is repeated with a [`pairing`] by content.
 
 mod from_json;
+mod pairing;
 mod renamed;
+mod tensor;
 mod to_json;
 
 pub(crate) use from_json::{from_json, has_other_keys};

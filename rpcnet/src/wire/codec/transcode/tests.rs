@@ -1,4 +1,4 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -102,9 +102,71 @@ fn defaults_are_added_only_to_values_without_unknown_parts() -> Result<(), RpcEr
 
 #[test]
 fn a_guide_in_another_order_changes_no_value() -> Result<(), RpcError> {
-    type Set = std::collections::BTreeSet<Option<u8>>;
+    type Set = BTreeSet<Option<u8>>;
     assert_eq!(read::<Set>("[2,null,1]")?, message(&(2, (), 1)));
     assert_eq!(written::<Set>(&(2, (), 1))?, "[2,null,1]");
+    Ok(())
+}
+
+/// A list that its type reorders, like a set.
+#[derive(Serialize, Deserialize)]
+#[serde(from = "Vec<T>")]
+struct Reversed<T>(Vec<T>);
+
+impl<T> From<Vec<T>> for Reversed<T> {
+    fn from(list: Vec<T>) -> Self {
+        Self(list.into_iter().rev().collect())
+    }
+}
+
+#[test]
+fn elements_of_a_set_get_their_own_keys_bytes_and_defaults() -> Result<(), RpcError> {
+    #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+    struct Rule {
+        id: u32,
+        ports: BTreeMap<u16, Bytes>,
+        #[serde(default)]
+        inner: BTreeSet<Rule>,
+    }
+    let (one, two) = (r#"{"id":1,"ports":{"22":[1]}}"#, r#"{"ports":{"80":[2,3]},"id":2}"#);
+    let nested = format!(r#"{{"id":3,"ports":{{}},"inner":[{two},{one}]}}"#);
+    let newer = r#"{"id":4,"ports":{"443":[]},"added":true}"#;
+    for text in [format!("[{two},{one}]"), format!("[{nested},{two},{one}]"), format!("[{newer},{two},{one},{two}]")] {
+        let expected: BTreeSet<Rule> = decode_json(text.as_bytes(), DEPTH_DEFAULT)?;
+        assert_eq!(decode::<BTreeSet<Rule>>(&*read::<BTreeSet<Rule>>(&text)?)?, expected);
+    }
+    Ok(())
+}
+
+#[test]
+fn elements_of_a_set_keep_their_tensors() -> Result<(), RpcError> {
+    #[derive(Serialize, Deserialize)]
+    struct Row {
+        id: i32,
+        tokens: Tensor<i32>,
+    }
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct NewRow {
+        id: i32,
+        tokens: Tensor<i32>,
+        added: i32,
+    }
+    // With equal ids, only the unknown field distinguishes the rows.
+    for step in [1, 0] {
+        let rows: Vec<_> = (1..=4).map(|n| NewRow { id: n * step, tokens: vec![n].into(), added: n }).collect();
+        assert_eq!(decode::<Vec<NewRow>>(&*read::<Reversed<Row>>(&text(&rows))?)?, rows);
+        assert_eq!(written::<Reversed<Row>>(&rows)?, text(&rows));
+    }
+    Ok(())
+}
+
+#[test]
+fn only_a_large_list_of_f32_is_rounded_to_save_space() -> Result<(), RpcError> {
+    let list = |count: usize| format!("[{}0.123456789012]", "0.12,".repeat(count));
+    assert_eq!(read::<Vec<f32>>(&list(1))?, message(&[0.12, 0.123_456_789_012]));
+    let large = read::<Vec<f32>>(&list(120_000))?;
+    assert!(large.len() <= list(120_000).len());
+    assert!(large.ends_with(&[message(&0.12_f32), message(&0.123_456_789_012)].concat()));
     Ok(())
 }
 

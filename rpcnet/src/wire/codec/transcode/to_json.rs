@@ -1,10 +1,10 @@
 //! Converts MessagePack to JSON.
 
-use std::collections::BTreeMap;
+use std::{cell::LazyCell, collections::BTreeMap};
 
 use serde::{Serialize, de::Error as _};
 
-use super::{JsonTokens, enter_container, key_text, put_scalar};
+use super::{JsonTokens, enter_container, key_text, pairing::Pairing, put_scalar, tensor};
 use crate::{
     RpcError,
     wire::codec::{
@@ -30,11 +30,19 @@ pub(crate) fn to_json(
     let depth_max = || limits.depth_max;
     let memory = ValueMemory::unlimited().with_depth_max(&depth_max);
     let start = out.len();
-    let is_known = memory.with_enough_stack(|| {
-        out.truncate(start);
-        let mut converter = Converter { tokens: Tokens(message), out: &mut *out, memory: &memory, is_known: true };
-        converter.value(guide, 0).map(|()| converter.is_known)
-    });
+    let mut convert = |pairs: bool| {
+        memory.with_enough_stack(|| {
+            out.truncate(start);
+            let (tokens, pairing) = (Tokens(message), pairs.then(Pairing::default));
+            let mut converter =
+                Converter { tokens, out: &mut *out, memory: &memory, pairing, is_known: true, has_list: false };
+            (converter.value(guide, 0).map(|()| converter.is_known), converter.has_list)
+        })
+    };
+    let is_known = match convert(false) {
+        (Ok(false) | Err(_), true) => convert(true).0,
+        (is_known, _) => is_known,
+    };
     if let (true, Some(guide)) = (is_known.map_err(not_converted)?, guide) {
         out.truncate(start);
         out.extend_from_slice(guide);
@@ -48,6 +56,10 @@ struct Converter<'a, 'm> {
     memory: &'a ValueMemory<'m>,
     /// Whether the guide has contained all values so far.
     is_known: bool,
+    /// Exists if elements get their guides by content instead of position.
+    pairing: Option<Pairing>,
+    /// Whether an array with a guide has had several elements.
+    has_list: bool,
 }
 
 impl Converter<'_, '_> {
@@ -91,11 +103,12 @@ impl Converter<'_, '_> {
     fn map(&mut self, whole: &[u8], length: u32, guide: Option<&[u8]>, depth: u16) -> Result<(), DecodeError> {
         let known: BTreeMap<_, _> = self.elements(guide, b"{").entries().collect();
         let find = |key: &[u8]| known.get(key).copied();
+        let dtype = LazyCell::new(|| tensor_dtype(whole));
         self.out.push(b'{');
         let first = self.out.len();
         for _ in 0..length {
             let name = key_text(self.tokens.value()?)?;
-            let is_of_tensor = matches!(&*name, "dtype" | "data") && find(b"\"data\"").is_none() && is_tensor(whole);
+            let is_of_tensor = matches!(&*name, "dtype" | "data") && find(b"\"data\"").is_none() && dtype.is_some();
             if is_of_tensor && name == "dtype" {
                 self.tokens.value()?;
                 continue;
@@ -104,9 +117,13 @@ impl Converter<'_, '_> {
                 self.out.push(b',');
             }
             if is_of_tensor {
-                self.tokens.value()?;
+                let data = self.tokens.value()?;
+                let values = find(b"\"values\"").ok_or_else(|| DecodeError::custom(UNKNOWN_TENSOR))?;
                 self.out.extend_from_slice(b"\"values\":");
-                self.out.extend_from_slice(find(b"\"values\"").ok_or_else(|| DecodeError::custom(UNKNOWN_TENSOR))?);
+                match (*dtype, &self.pairing) {
+                    (Some(dtype), Some(_)) => tensor::put_values(dtype, data, self.out)?,
+                    _ => self.out.extend_from_slice(values),
+                }
                 continue;
             }
             let key = self.out.len();
@@ -121,12 +138,20 @@ impl Converter<'_, '_> {
 
     fn array(&mut self, length: u32, guide: Option<&[u8]>, depth: u16) -> Result<(), DecodeError> {
         let mut elements = self.elements(guide, b"[");
+        self.has_list |= length > 1 && guide.is_some();
+        let paired =
+            self.pairing.as_mut().map(|pairing| pairing.for_message(self.tokens, length, elements, self.memory));
+        let mut paired = paired.transpose()?.flatten().map(Vec::into_iter);
         self.out.push(b'[');
         for index in 0..length {
             if index > 0 {
                 self.out.push(b',');
             }
-            self.value(elements.has_next().then(|| elements.value()), depth)?;
+            let guide = match &mut paired {
+                Some(paired) => paired.next().flatten(),
+                None => elements.has_next().then(|| elements.value()),
+            };
+            self.value(guide, depth)?;
         }
         self.out.push(b']');
         Ok(())
@@ -144,13 +169,11 @@ impl Converter<'_, '_> {
     }
 }
 
-/// Returns whether a map has the fields of a tensor.
-fn is_tensor(map: &[u8]) -> bool {
-    let field = |name: &str| find_field(map, |key| key == name).and_then(Token::of);
-    matches!(
-        ["dtype", "shape", "data"].map(field),
-        [Some(Token::Text(_)), Some(Token::Array(_)), Some(Token::Binary(_))]
-    )
+/// Returns the encoded `dtype` of a map that has the fields of a tensor.
+fn tensor_dtype(map: &[u8]) -> Option<&[u8]> {
+    let fields = ["dtype", "shape", "data"].map(|name| find_field(map, |key| key == name));
+    let tokens = fields.map(|field| field.and_then(Token::of));
+    fields[0].filter(|_| matches!(tokens, [Some(Token::Text(_)), Some(Token::Array(_)), Some(Token::Binary(_))]))
 }
 
 const UNKNOWN_TENSOR: &str = "the form of a tensor in JSON depends on its type: update the director";
