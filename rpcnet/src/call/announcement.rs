@@ -7,7 +7,7 @@ use std::sync::{
 
 use tokio::sync::SetOnce;
 
-use crate::wire::Pacing;
+use crate::{Metadata, wire::Pacing};
 
 /// The part of a call in a chain of directors.
 #[derive(Debug)]
@@ -24,6 +24,8 @@ pub(crate) struct NamedWorker {
     pub(crate) name: Arc<str>,
     pub(crate) user: Option<Arc<str>>,
     pub(crate) is_own_call: bool,
+    /// The entries that the other director has chosen for the worker, before any interceptor of this server has run.
+    pub(crate) metadata: Metadata,
 }
 
 /// A large response that a worker holds back.

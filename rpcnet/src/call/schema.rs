@@ -14,11 +14,14 @@ use std::{
 use parking_lot::Mutex;
 use rpcnet_schema::{
     ServiceDescription,
-    trace::{Completed, Outline},
+    trace::{Completed, Hiding, Outline},
 };
 
 use super::log_text::add_declared_names;
-use crate::{call::method_id, wire::SchemaVersion};
+use crate::{
+    call::{MethodMap, method_id},
+    wire::SchemaVersion,
+};
 
 /// Provides the schema of a service. Generated code implements this trait for the table of methods.
 pub trait Described {
@@ -39,6 +42,11 @@ impl CalledSchema {
     pub(crate) fn version_id(self, method_id: u64) -> u64 {
         self.0.map_or(method_id, |schema| schema.version_id(method_id))
     }
+
+    /// Returns whether the types of a method's response and of its error hide a part. `None` if that is unknown.
+    pub(crate) fn hiding(self, method_id: u64) -> Option<(bool, bool)> {
+        self.0?.hiding().get(&method_id).map(|hiding| (hiding.in_response, hiding.in_error))
+    }
 }
 
 /// The schema of a service, as this program defines it. The service is described when the schema is first needed.
@@ -47,6 +55,7 @@ pub struct Schema {
     /// `None` if describing the service has failed.
     described: OnceLock<Option<Traced>>,
     complete: OnceLock<Completed>,
+    hiding: OnceLock<MethodMap<Hiding>>,
     /// The peers' versions that were already logged as different from this schema.
     logged: Mutex<Vec<(PeerRole, u64)>>,
     #[cfg_attr(browser, allow(dead_code, reason = "a browser serves nothing"))]
@@ -75,6 +84,7 @@ impl Schema {
             describe,
             described: OnceLock::new(),
             complete: OnceLock::new(),
+            hiding: OnceLock::new(),
             logged: Mutex::new(Vec::new()),
             log_of_losses: Once::new(),
         }
@@ -104,6 +114,18 @@ impl Schema {
     fn completed(&self) -> Option<&Completed> {
         let outline = &self.traced()?.outline;
         Some(self.complete.get_or_init(|| outline.complete()))
+    }
+
+    /// Returns an entry for each method whose types could be checked.
+    fn hiding(&self) -> &MethodMap<Hiding> {
+        self.hiding.get_or_init(|| {
+            // The samples may make a type panic, which must not end a program that works.
+            let completed = if cfg!(panic = "abort") { None } else { self.completed() };
+            let Some(Completed { description, hiding, .. }) = completed else { return MethodMap::default() };
+            let ids =
+                description.methods.iter().map(|method| method_id(&format!("{}.{}", description.name, method.name)));
+            ids.zip(hiding.iter().copied()).collect()
+        })
     }
 
     /// Combines a method's id with this version of the service into one id. The conversion is its own inverse: for

@@ -27,4 +27,8 @@ impl CalledSchema {
     pub(crate) fn version_id(self, method_id: u64) -> u64 {
         method_id
     }
+
+    pub(crate) fn hiding(self, _: u64) -> Option<(bool, bool)> {
+        None
+    }
 }

@@ -110,7 +110,7 @@ impl Gate {
             }
         }
         let route = self.router.route(method_id);
-        let named_worker = match &fields.worker {
+        let mut named_worker = match &fields.worker {
             Some(name) => Some(self.accept_named_worker(name, route, fields)?),
             None => None,
         };
@@ -157,6 +157,9 @@ impl Gate {
         };
         if !metadata.is_empty() {
             metadata.distrust_marks();
+            if let Some(named) = &mut named_worker {
+                named.metadata.clone_from(&metadata);
+            }
         }
         let deadline = time_left.map(|left| now + left);
         Ok(AdmittedCall {
@@ -219,6 +222,7 @@ impl Gate {
             name: Arc::clone(name),
             user: fields.user.clone(),
             is_own_call: !fields.is_forwarded(),
+            metadata: Metadata::new(),
         }))
     }
 

@@ -42,7 +42,7 @@ mod old {
     /// Has a validation that the worker lacks, like a worker in another language.
     #[derive(Serialize, Deserialize)]
     #[serde(try_from = "String")]
-    struct Name(String);
+    pub(super) struct Name(String);
 
     impl TryFrom<String> for Name {
         type Error = &'static str;
@@ -218,6 +218,118 @@ async fn director_applies_the_validation_of_its_types() -> Outcome {
     assert!(error.rpc_error().and_then(RpcError::invalid_argument).is_some(), "{error}");
     let error = client.collect(stream::iter([invalid])).await.expect_err("an invalid name");
     assert_eq!(error.rpc_error().and_then(RpcError::late_refusal), Some(ErrorKind::Serialization), "{error}");
+    Ok(())
+}
+
+/// Types that hide and validate more than those of their worker.
+mod strict {
+    use super::*;
+
+    fn mask<S: serde::Serializer>(_: &str, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str("***")
+    }
+
+    #[derive(Debug, Serialize, Deserialize)]
+    pub(super) struct Account {
+        id: u8,
+        #[serde(default, skip_serializing)]
+        _hash: String,
+    }
+
+    #[derive(Debug, Serialize, Deserialize)]
+    pub(super) struct Key(#[serde(serialize_with = "mask")] String);
+
+    #[derive(Serialize, Deserialize)]
+    #[serde(untagged)]
+    pub(super) enum Names {
+        One(old::Name),
+        Many(Vec<old::Name>),
+    }
+
+    #[rpcnet::service(accept_loss("Account._hash"))]
+    pub(super) trait Accounts {
+        async fn get(&self, id: u16) -> Vec<Account>;
+        async fn list(&self, id: u16) -> impl Stream<Item = Vec<Account>>;
+        async fn key(&self, is_ok: bool) -> Result<Key, Key>;
+        async fn open(&self, names: Names);
+    }
+}
+
+mod lax {
+    use super::*;
+
+    #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+    pub(super) struct Account {
+        pub(super) id: u16,
+        #[serde(rename = "_hash")]
+        pub(super) hash: Option<String>,
+    }
+
+    #[rpcnet::service]
+    pub(super) trait Accounts {
+        async fn get(&self, id: u16) -> Vec<Account>;
+        async fn list(&self, id: u16) -> impl Stream<Item = Vec<Account>>;
+        async fn key(&self, is_ok: bool) -> Result<String, String>;
+        async fn open(&self, names: String);
+    }
+
+    impl Accounts for Worker {
+        async fn get(&self, id: u16) -> Vec<Account> {
+            vec![Account { id, hash: Some("secret".into()) }; 20]
+        }
+
+        async fn list(&self, id: u16) -> impl Stream<Item = Vec<Account>> {
+            stream::iter(vec![self.get(id).await; 3])
+        }
+
+        async fn key(&self, is_ok: bool) -> Result<String, String> {
+            if is_ok { Ok("secret".into()) } else { Err("secret".into()) }
+        }
+
+        async fn open(&self, _: String) {}
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn director_hides_what_its_types_hide() -> Outcome {
+    let worker = Server::builder(development().build()?).service(lax::AccountsServer::new(Worker)).start().await?;
+    let director = || async { strict::AccountsServer::forward(raw_client(&worker).await) };
+    let server = Server::builder(development().build()?).service(director().await).start().await?;
+    let json = JsonClient::new(raw_client(&server).await);
+    let expected = json!(vec![json!({ "id": 1 }); 20]).to_string();
+    assert_eq!(json.unary("Accounts.get", r#"{"id":1}"#).await?, expected);
+    let items = json.server_streaming("Accounts.list", r#"{"id":1}"#).await?;
+    assert_eq!(items.try_collect::<Vec<_>>().await?, vec![expected; 3]);
+    assert_eq!(json.unary("Accounts.key", r#"{"is_ok":true}"#).await?, r#""***""#);
+    let error = json.unary("Accounts.key", r#"{"is_ok":false}"#).await.expect_err("a refusal");
+    assert_eq!(error.into_application().as_deref(), Some(r#""***""#));
+    let error = json.unary("Accounts.get", r#"{"id":1,"newer":1}"#).await.expect_err("an unknown argument");
+    assert!(error.to_string().contains("unknown argument `newer`"), "{error}");
+
+    let client = lax::AccountsClient::new(InProcess::new(director().await));
+    let expected = vec![lax::Account { id: 1, hash: None }; 20];
+    assert_eq!(client.get(1).await?, expected);
+    assert_eq!(client.list(1).await?.try_collect::<Vec<_>>().await?, vec![expected; 3]);
+    assert_eq!(client.key(false).await.expect_err("a refusal").into_application().as_deref(), Some("***"));
+    assert_eq!(client.get(300).await.expect_err("no `u8`").kind(), ErrorKind::Internal);
+    assert_eq!(client.list(300).await?.try_next().await.expect_err("no `u8`").kind(), ErrorKind::Internal);
+
+    // A remote typed caller gets rows.
+    let client = strict::AccountsClient::new(raw_client(&server).await);
+    let unary = format!("{:?}", client.get(1).await?);
+    let items = client.list(1).await?.map_ok(|item| format!("{item:?}")).try_collect::<Vec<_>>().await?;
+    assert!(unary.contains("id: 1") && !unary.contains("secret"), "{unary}");
+    assert_eq!(items, vec![unary; 3]);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn director_applies_the_validation_within_an_untagged_enum() -> Outcome {
+    let director = InProcess::new(strict::AccountsServer::forward(InProcess::new(lax::AccountsServer::new(Worker))));
+    let client = lax::AccountsClient::new(director.clone());
+    client.open("a".into()).await?;
+    assert_eq!(client.open("../a".into()).await.expect_err("an invalid name").kind(), ErrorKind::Serialization);
+    assert!(JsonClient::new(director).unary("Accounts.open", r#"{"names":"../a"}"#).await.is_err());
     Ok(())
 }
 

@@ -1,6 +1,6 @@
 //! The parts of a service's types that cannot cross a call, and which of them the service must accept by name.
 
-use std::collections::BTreeSet;
+use std::{cell::LazyCell, collections::BTreeSet, iter};
 
 use crate::{MethodDescription, ServiceDescription, Type, names::printable};
 
@@ -36,6 +36,8 @@ pub(super) enum LossKind {
     Unread,
     /// The receiver does not know the name that the sender writes, and takes the default.
     Misnamed,
+    /// Like `Noted`, for a part that is never written. The type may be meant to hide it.
+    Withheld,
     /// Calls with the part fail, or the type may convert it. Neither is evidence of a changed value.
     Noted,
 }
@@ -58,7 +60,7 @@ pub(super) fn refusals(service: &ServiceDescription, losses: &[Loss], is_impleme
             LossKind::Unwritten | LossKind::Masked => in_request || in_response && is_implemented,
             LossKind::Unread => in_response,
             LossKind::Misnamed => in_request || in_response,
-            LossKind::Noted => false,
+            LossKind::Withheld | LossKind::Noted => false,
         }
     };
     let name = printable(&service.name);
@@ -66,6 +68,33 @@ pub(super) fn refusals(service: &ServiceDescription, losses: &[Loss], is_impleme
         format!("in `{name}`, {sentence}. To accept the loss, add `accept_loss({part:?})` to `#[rpcnet::service]`")
     };
     losses.iter().filter(is_refused).map(sentence).collect()
+}
+
+/// Whether the types of a method's results leave out or mask a part when they are written.
+#[derive(Clone, Copy)]
+pub struct Hiding {
+    /// The response does so, or each item of the stream.
+    pub in_response: bool,
+    /// The error does so.
+    pub in_error: bool,
+}
+
+/// Returns an entry for each method of `service`.
+pub(super) fn hiding(service: &ServiceDescription, losses: &[Loss]) -> Vec<Hiding> {
+    let is_hidden = |loss: &&Loss| matches!(loss.kind, LossKind::Unwritten | LossKind::Masked | LossKind::Withheld);
+    let hides = |method: &MethodDescription, ty: &Type, root: &str| {
+        let names = LazyCell::new(|| names_within(service, iter::once(ty)));
+        losses.iter().filter(is_hidden).any(|loss| match &loss.owner {
+            Owner::Type(name) => names.contains(name.as_str()),
+            Owner::Request => false,
+            Owner::Response => loss.part == format!("{}.{root}", method.name),
+        })
+    };
+    let of_method = |method: &MethodDescription| Hiding {
+        in_response: hides(method, &method.response, "response"),
+        in_error: hides(method, &method.error, "error"),
+    };
+    service.methods.iter().map(of_method).collect()
 }
 
 /// Returns the names of the structs and enums that values of these types can contain.

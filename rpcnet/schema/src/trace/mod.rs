@@ -23,6 +23,7 @@ mod walk;
 
 #[cfg(feature = "schemars")]
 pub use derived::JsonSchemaOf;
+pub use loss::Hiding;
 pub use observed::{Given, RoundTrip, WriteError, Written};
 pub use outline::{Completed, Outline};
 pub use table::TypeTable;

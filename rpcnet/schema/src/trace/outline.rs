@@ -5,7 +5,7 @@ use std::panic;
 #[cfg(feature = "schemars")]
 use super::derived::{self, JsonSchemaOf};
 use super::{
-    loss::{self, LossKind, Owner},
+    loss::{self, Hiding, LossKind, Owner},
     observed::{self, RoundTrip},
 };
 use crate::ServiceDescription;
@@ -32,6 +32,8 @@ pub struct Completed {
     pub description: ServiceDescription,
     /// A sentence for each loss with which the service must not be served.
     pub refusals: Vec<String>,
+    /// An entry for each method, which also considers the accepted losses. Empty if the types could not be checked.
+    pub hiding: Vec<Hiding>,
 }
 
 impl Outline {
@@ -54,6 +56,7 @@ impl Outline {
             #[cfg(feature = "schemars")]
             derived::complete(&mut service, &self.json_schemas);
             let mut losses = observed::complete(&mut service, &self.traced, &self.round_trips);
+            let hiding = loss::hiding(&service, &losses);
             losses.retain(|loss| !self.accepted_losses.contains(&loss.part.as_str()));
             let refusals = loss::refusals(&service, &losses, self.is_implemented);
             // A mask that is not refused hides a text from responses, which is its purpose.
@@ -62,9 +65,12 @@ impl Outline {
                     service.type_details.entry(name).or_default().losses.push(loss.sentence);
                 }
             }
-            Completed { description: service, refusals }
+            Completed { description: service, refusals, hiding }
         };
-        panic::catch_unwind(complete)
-            .unwrap_or_else(|_| Completed { description: self.traced.clone(), refusals: Vec::new() })
+        panic::catch_unwind(complete).unwrap_or_else(|_| Completed {
+            description: self.traced.clone(),
+            refusals: Vec::new(),
+            hiding: Vec::new(),
+        })
     }
 }

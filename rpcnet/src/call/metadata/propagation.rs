@@ -51,6 +51,15 @@ impl Metadata {
         Self::of(self.entries().iter().filter(|entry| entry.reach == Reach::Requested && !is_reserved(&entry.name)))
     }
 
+    /// Returns the entries for a worker that another director has named, besides the inherited ones. They are those
+    /// that have `arrived`, because interceptors may have added or replaced entries for this server's own handlers.
+    /// Telemetry is left to be inherited, so that the trace contains this server.
+    pub(crate) fn for_named_worker(&self, arrived: &Self) -> Self {
+        let is_telemetry =
+            |entry: &Entry| self.entries().iter().any(|own| own.reach == Reach::Telemetry && own.name == entry.name);
+        Self::of(arrived.entries().iter().filter(|entry| !is_telemetry(entry)))
+    }
+
     /// Adds the entries that a call inherits from the calling handler. The values of `self` take precedence, except
     /// that its baggage gets only the room that the others leave. A request checks the limits when it is sent.
     pub(crate) fn with_propagated(mut self, handler: &Self) -> Self {
@@ -134,6 +143,20 @@ mod tests {
         request.distrust_marks();
         assert_eq!(names(&Metadata::new().with_propagated(&request)), ["baggage", PRIORITY, "traceparent"]);
         assert_eq!(names(&request.for_worker()), ["tenant", "trace-user"]);
+        Ok(())
+    }
+
+    #[test]
+    fn named_worker_gets_the_entries_that_have_arrived_and_the_current_trace() -> Result<(), RpcError> {
+        let mut arrived = marked(&["tenant", "traceparent"])?;
+        arrived.distrust_marks();
+        let mut intercepted = arrived.clone();
+        intercepted.insert("db-password", "secret")?;
+        intercepted.insert("tenant", "secret")?;
+        intercepted.insert_propagated("traceparent", "8")?;
+        let sent = intercepted.for_named_worker(&arrived).with_propagated(&intercepted);
+        assert_eq!(names(&sent), ["tenant", "traceparent"]);
+        assert_eq!((sent.text("tenant"), sent.text("traceparent")), (Some("7"), Some("8")));
         Ok(())
     }
 

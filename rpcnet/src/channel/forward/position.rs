@@ -10,7 +10,7 @@ use crate::{
 /// An encoded item of a worker's stream.
 pub(super) struct Item {
     message: Vec<u8>,
-    /// The item without rows. `None` if it has none, or if its stream is not resumable.
+    /// The item without rows. `None` if it has none, or if its stream is neither resumable nor rewritten.
     plain: Option<Vec<u8>>,
 }
 
@@ -19,13 +19,18 @@ impl Item {
         Ok(Self { message: message.into_vec(), plain: None })
     }
 
-    pub(super) fn resumable(
+    pub(super) fn with_plain(
         message: Cursor<'_>,
         lists: &mut ReceivedLists,
         limits: ResponseLimits,
     ) -> Result<Self, RpcError> {
         let message = message.into_vec();
         Ok(Self { plain: wire::without_rows(&message, lists, limits)?, message })
+    }
+
+    /// Returns the message without rows. The item must come from [`Item::with_plain`].
+    pub(super) fn into_plain(self) -> Vec<u8> {
+        self.plain.unwrap_or(self.message)
     }
 
     /// Returns the message for the caller. Each resumption numbers its lists of field names anew, while the caller

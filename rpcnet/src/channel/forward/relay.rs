@@ -16,7 +16,7 @@ use super::{
     position::{ForwardedPosition, Item},
     request::{Items, Request},
     route::Router,
-    types::{self, AcceptItems, Advance, MethodTypes},
+    types::{self, AcceptItems, Advance, MethodTypes, RewriteItem},
 };
 use crate::{
     AnyChannel, CallError, CapturedMetadata, Context, EncodedCall, ErrorKind, Executed, Metadata, MethodResult, Reply,
@@ -90,8 +90,12 @@ impl ForwardedCall {
         self.relay(MethodTypes::of::<S, METHOD>(), Shape::Bidirectional(types::items::<RequestOf<S, METHOD>>))
     }
 
-    fn relay(self, types: MethodTypes, shape: Shape) -> ForwardedReply {
+    fn relay(self, mut types: MethodTypes, shape: Shape) -> ForwardedReply {
         let Self { call, context, router } = self;
+        // The first director rewrites the results. Its types may not accept them without the hidden fields.
+        if context.named_worker().is_some() {
+            (types.rewrites_values, types.rewrites_errors) = (false, false);
+        }
         let (encoding, response_metadata) = (call.encoding, CapturedMetadata::new());
         let channel = match router.channel_for(&context, (&call.message, encoding), &types) {
             Ok(channel) => channel,
@@ -140,6 +144,9 @@ struct Relay {
 /// The items of a worker, whose errors stay encoded.
 type WorkerStream = ResponseStream<Item, Infallible>;
 
+/// An item for the caller, with the function and the arguments that rewrite it, if that is needed.
+type SentItem = (Vec<u8>, Option<(RewriteItem, ResponseLimits, Encoding)>);
+
 impl Relay {
     async fn unary(mut self, call: EncodedCall) -> Result<Reply, Reply> {
         let (mut request, _reserved) = Request::of(&call, &self.types, self.limits())?;
@@ -163,13 +170,13 @@ impl Relay {
         let opening = self.open(&settings, request)?;
         // Only the caller resumes a stream that reaches the worker as JSON, or that comes from another director.
         let responses = match advance.filter(|_| !self.passes_json_on() && self.context.named_worker().is_none()) {
-            None => self.items(opening.server_streaming(&self.channel).await, Item::unchanged),
+            None => self.items(opening.server_streaming(&self.channel).await, self.item_reader()),
             Some(advance) => {
                 let position = ForwardedPosition::new(self.types.method, opening.first.clone(), advance, self.limits());
                 let resumer = settings.resumer(self.channel.clone(), &opening).with_routing(self.routing(router));
                 let resume = Resume::new(resumer, position);
                 let responses = opening.resumable(&self.channel).await;
-                self.items(responses, Item::resumable).map(|items| items.with_resume(resume))
+                self.items(responses, Item::with_plain).map(|items| items.with_resume(resume))
             }
         };
         Ok(self.stream(responses, streams).await)
@@ -187,7 +194,7 @@ impl Relay {
         let (request, _reserved, streams) = self.accept(call).await?;
         let requests = self.requests(&streams, accept);
         let opening = self.open(&self.settings(Some(&streams)), request)?;
-        let responses = self.items(opening.bidirectional(&self.channel, requests).await, Item::unchanged);
+        let responses = self.items(opening.bidirectional(&self.channel, requests).await, self.item_reader());
         Ok(self.stream(responses, streams).await)
     }
 
@@ -243,8 +250,10 @@ impl Relay {
             worker: named.map(|named| Arc::clone(&named.name)),
             requests: streams.map(|streams| Arc::clone(&streams.requests)),
         };
-        // The first director has chosen the entries for a named worker.
-        let metadata = if named.is_some() { context.metadata().clone() } else { context.metadata().for_worker() };
+        let metadata = match named {
+            Some(named) => context.metadata().for_named_worker(&named.metadata),
+            None => context.metadata().for_worker(),
+        };
         CallSettings {
             timeout: context.time_left().map(|left| left - DEADLINE_MARGIN_MAX.min(left / DEADLINE_MARGIN_DIVISOR)),
             metadata: Some(metadata),
@@ -259,6 +268,11 @@ impl Relay {
         Items::boxed(streams, accept, self.limits(), self.request_error.insert(Arc::default()))
     }
 
+    /// Returns the function that reads the items of a stream that the director does not resume.
+    fn item_reader(&self) -> DecodeResponse<Item> {
+        if self.types.rewrites_values { Item::with_plain } else { Item::unchanged }
+    }
+
     fn items(
         &self,
         responses: Result<RawResponseStream, RpcError>,
@@ -271,6 +285,7 @@ impl Relay {
     fn reply(&self, response: Result<Bytes, RpcError>) -> Reply {
         add_to_response(&self.response_metadata.get());
         match response {
+            Ok(message) if self.types.rewrites_values => (self.types.value)(&message, self.limits(), self.encoding),
             #[cfg(feature = "json")]
             Ok(message) if self.converts() => (self.types.json_value)(&message, self.limits()),
             Ok(message) => Reply::status(Status::Ok, copy_if_small(message)),
@@ -287,20 +302,32 @@ impl Relay {
         };
         self.context.set_awaits_worker(false);
         let bytes_max = streams.response_bytes_max;
+        let rewrite = self.types.rewrites_values.then(|| (self.types.item, self.limits(), self.encoding));
         let messages = futures::stream::poll_fn(move |cx| {
-            responses.poll_next_unpin(cx).map_ok(|item| item.into_message(responses.resumptions(), bytes_max))
+            responses.poll_next_unpin(cx).map_ok(|item| match rewrite {
+                Some(_) => Some(item.into_plain()),
+                None => item.into_message(responses.resumptions(), bytes_max),
+            })
         });
         let items = KeptStream::new(messages, &self.response_metadata.get()).map(|item| match item {
             #[cfg(feature = "json")]
-            Ok(Some(message)) if self.converts() => match (self.types.json_value)(&message, self.limits()) {
-                text if text.is_from_handler() => Ok(text.message.as_slice().to_vec()),
-                failure => Err(failure),
-            },
-            Ok(Some(message)) => Ok(message),
+            Ok(Some(message)) if self.converts() && rewrite.is_none() => {
+                match (self.types.json_value)(&message, self.limits()) {
+                    text if text.is_from_handler() => Ok((text.message.as_slice().to_vec(), None)),
+                    failure => Err(failure),
+                }
+            }
+            Ok(Some(message)) => Ok((message, rewrite)),
             Ok(None) => Err(Reply::status(Status::Stopped, "the director has changed the stream's worker: resume it")),
             Err(error) => Err(self.error_reply(rpc_error(error), Executed::Yes)),
         });
-        let encode: EncodeItem<Result<Vec<u8>, Reply>> = |item, _, out| item.map(|item| out.extend_from_slice(&item));
+        let encode: EncodeItem<Result<SentItem, Reply>> = |item, lists, out| match item? {
+            (message, Some((rewrite, limits, encoding))) => rewrite(&message, limits, encoding, lists, out),
+            (message, None) => {
+                out.extend_from_slice(&message);
+                Ok(())
+            }
+        };
         let reply = SendItems::new(items, encode, self.encoding, streams).await;
         add_to_response(&self.response_metadata.at_end());
         reply
@@ -340,6 +367,14 @@ impl Relay {
             _ => None,
         };
         let status = Status::Application(error.class().or(class));
+        // An interceptor's error may have only a class.
+        if self.types.rewrites_errors && !error.body().is_empty() {
+            return match typed {
+                Some(typed) if typed.is_from_handler() => Reply::status(status, typed.message.into_bytes()),
+                Some(failure) => failure,
+                None => failure::not_rewritten(&"cannot decode the worker's error"),
+            };
+        }
         #[cfg(feature = "json")]
         if self.converts() {
             return super::json::reply(status, error.body(), typed, self.limits());

@@ -37,9 +37,13 @@ impl Request {
     ) -> Result<(Self, ReservedMemory), Reply> {
         let message = wire::copy_if_small(call.message.clone().into_bytes());
         let request = |message, encoding| Self { message: Raw(message), encoding, limits };
-        // A worker refuses an argument that it does not have only if it gets JSON.
+        // A worker refuses an argument that it does not have only if it gets JSON. Its results are then JSON too,
+        // which the director's types do not rewrite.
         #[cfg(feature = "json")]
-        if call.encoding == Encoding::Json && wire::has_other_keys(&message, types.method.arguments()) {
+        if call.encoding == Encoding::Json
+            && !(types.rewrites_values || types.rewrites_errors)
+            && wire::has_other_keys(&message, types.method.arguments())
+        {
             return Ok((request(message, call.encoding), None));
         }
         let body = message.clone().into();

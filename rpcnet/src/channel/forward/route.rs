@@ -28,14 +28,38 @@ use crate::{
 /// - A director that forwards to a `ClusterClient` retries calls like any other `ClusterClient`, and resumes resumable
 ///   streams on other workers.
 /// - Messages are passed on unchanged, including fields, arguments and variants that the director's version of the
-///   service lacks.
+///   service lacks. The exception is a result with [hidden fields](#hidden-fields).
 /// - The director refuses a request that its own types cannot deserialize, so their validation also protects Python
 ///   workers. This check stops at an unknown variant or field, and leaves the rest to the worker.
+/// - A new variant of an untagged enum looks like a failed validation, so the director refuses a request with it.
+///   Update the director before callers send such a variant.
 /// - Workers have no `connection_data` for forwarded calls.
 /// - Of a request's metadata, workers get the priority, the trace, the names in the director's `PropagateMetadata`, and
 ///   the entries that the caller has set with `insert_propagated`, except credentials.
 /// - Workers see the director's identity. With `trusted_directors`, they also see the caller's user.
 /// - Both the director and the workers check a method's `allow`, so list the callers and the director there.
+///
+/// # Hidden fields
+///
+/// A Python worker does not know which fields Rust's types hide. So if a method's response, items or error have a part
+/// with `skip_serializing`, or a text that is written as `***`, `•••` or "redacted", the director decodes these
+/// messages and encodes them again, even with `accept_loss`. Update the director first when you extend such a method:
+///
+/// - The caller does not get the fields that the director's types lack.
+/// - A message that these types cannot decode, such as one with a new variant, fails the call with `Internal`.
+/// - The director refuses a JSON call with an unknown argument.
+///
+/// The director finds hidden fields by serializing samples of its types. It does not find the following, and passes
+/// them on as the worker has sent them, unless the message has another hidden field. Leave them out in the worker:
+///
+/// - fields with `skip` or `skip_serializing_if`
+/// - other masks, such as a hash, the last four digits, or a replaced number
+/// - fields of a type whose validation refuses all samples
+/// - fields within a type that has no description, such as an untagged or internally tagged enum or a struct with
+///   `flatten`, unless it derives `JsonSchema` and you use the feature `schemars`
+///
+/// The check needs the feature `reflection`, and cannot run with `panic = "abort"`. Without it, the director treats all
+/// methods as if they had hidden fields.
 ///
 /// # The route function
 ///

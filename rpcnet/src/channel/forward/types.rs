@@ -1,14 +1,17 @@
-//! The director's types for a method. Both ends may have other ones, so they never replace a message.
+//! The director's types for a method. Both ends may have other ones, so they do not replace a message without need.
 //!
-//! They do check each request, because a worker in another language does not know the validation of Rust's types.
+//! A worker in another language knows neither the validation of Rust's types, nor the fields that they hide. So the
+//! types check each request, and rewrite the results in which they may hide something.
 
 use bytes::Bytes;
 
+use super::failure;
 use crate::{
     Method, MethodResult, Reply, RpcError,
     call::{ArgumentsOf, CalledSchema, OutputOf, Signature, WireOutcome},
     wire::{
-        self, Arguments, Body, DecodeItem, Encoding, Payload, ReceivedLists, ResponseLimits, SentArguments, ValueMemory,
+        self, Arguments, Body, DecodeItem, Encoding, Payload, ReceivedLists, ResponseLimits, SentArguments, SentLists,
+        ValueMemory,
     },
 };
 
@@ -20,10 +23,20 @@ pub(super) struct MethodTypes {
     pub(super) arguments: AcceptArguments,
     /// Returns the reply that the director's type makes of a worker's error, and records that as the call's cause.
     pub(super) error: fn(&[u8], ResponseLimits, Encoding) -> Option<Reply>,
+    /// Whether a worker's values and items must pass through the director's type.
+    pub(super) rewrites_values: bool,
+    /// Whether its errors must do so.
+    pub(super) rewrites_errors: bool,
+    /// Returns the reply that the director's type makes of a worker's value.
+    pub(super) value: fn(&[u8], ResponseLimits, Encoding) -> Reply,
+    pub(super) item: RewriteItem,
     /// Converts a worker's value or item to JSON.
     #[cfg(feature = "json")]
     pub(super) json_value: fn(&[u8], ResponseLimits) -> Reply,
 }
+
+/// Appends the item that the director's type makes of a worker's item without rows.
+pub(super) type RewriteItem = fn(&[u8], ResponseLimits, Encoding, &mut SentLists, &mut Vec<u8>) -> Result<(), Reply>;
 
 /// Checks the arguments of a call. Returns them as MessagePack if they are JSON.
 type AcceptArguments = fn(&Method, &Body, Encoding, &ValueMemory<'_>) -> Result<Option<Bytes>, RpcError>;
@@ -34,11 +47,18 @@ pub(super) type AcceptItems = fn(Encoding) -> DecodeItem<Bytes>;
 impl MethodTypes {
     pub(super) fn of<S: Signature<METHOD>, const METHOD: usize>() -> Self {
         S::register_errors();
+        let schema = CalledSchema::of::<S>();
+        // Types that could not be checked may hide anything.
+        let (rewrites_values, rewrites_errors) = schema.hiding(S::DESCRIPTOR.id()).unwrap_or((true, true));
         Self {
             method: S::DESCRIPTOR,
-            schema: CalledSchema::of::<S>(),
+            schema,
             arguments: arguments::<ArgumentsOf<S, METHOD>>,
             error: error::<OutputOf<S, METHOD>>,
+            rewrites_values,
+            rewrites_errors: rewrites_errors && !OutputOf::<S, METHOD>::is_infallible(),
+            value: value::<OutputOf<S, METHOD>>,
+            item: item::<OutputOf<S, METHOD>>,
             #[cfg(feature = "json")]
             json_value: super::json::value::<OutputOf<S, METHOD>>,
         }
@@ -78,16 +98,31 @@ pub(super) fn unless_newer<T>(decoded: Result<T, RpcError>) -> Result<Option<T>,
     decoded.map(Some).or_else(|error| if is_about_unknown_name(&error) { Ok(None) } else { Err(error) })
 }
 
-/// serde's errors differ in nothing but their text.
+/// serde's errors differ in nothing but their text. That of an untagged enum is not listed, because it is the same for
+/// a newer variant and for a failed validation.
 fn is_about_unknown_name(error: &RpcError) -> bool {
-    const TEXTS: [&str; 4] = [
-        ": unknown variant `",
-        ": unknown field `",
-        ": data did not match any variant",
-        ": the value of the argument `",
-    ];
+    const TEXTS: [&str; 3] = [": unknown variant `", ": unknown field `", ": the value of the argument `"];
     let text = error.to_string();
     error.invalid_argument().is_none() && TEXTS.iter().any(|part| text.contains(part))
+}
+
+fn value<R: WireOutcome>(message: &[u8], limits: ResponseLimits, encoding: Encoding) -> Reply {
+    decoded::<R>(message, limits).map_or_else(|failure| failure, |value| value.into_reply(encoding))
+}
+
+fn item<R: WireOutcome>(
+    message: &[u8],
+    limits: ResponseLimits,
+    encoding: Encoding,
+    lists: &mut SentLists,
+    out: &mut Vec<u8>,
+) -> Result<(), Reply> {
+    R::item_encoder::<R>(encoding)(decoded::<R>(message, limits)?, lists, out)
+}
+
+fn decoded<R: WireOutcome>(message: &[u8], limits: ResponseLimits) -> Result<R, Reply> {
+    let value = R::decode_value(message.into(), &mut ReceivedLists::default(), limits);
+    value.map(R::from_value).map_err(|error| failure::not_rewritten(&error))
 }
 
 fn error<R: WireOutcome>(body: &[u8], limits: ResponseLimits, encoding: Encoding) -> Option<Reply> {

@@ -50,7 +50,9 @@ impl Observer<'_> {
         // With `#[serde(from)]` or `into`, a field that only one of the two structs has may be converted.
         let is_traced = self.traced_data(name, index).is_some_and(|fields| *fields != Fields::Opaque);
         if is_traced && subject.data.notes().is_some_and(|notes| !is_same_name(name, notes.name)) {
-            losses.iter_mut().for_each(|loss| loss.kind = LossKind::Noted);
+            for loss in &mut losses {
+                loss.kind = if loss.kind == LossKind::Unwritten { LossKind::Withheld } else { LossKind::Noted };
+            }
         }
         // The field that contains a newtype lists its mask.
         if !matches!(definition, TypeDefinition::Struct(Fields::Newtype(_))) {
@@ -78,7 +80,7 @@ impl Observer<'_> {
         });
         let skipped = unobserved.filter_map(|(_, one)| self.skipped_variant(place, tagging, &one.name, &one.fields));
         let skipped = skipped.filter(|path| other().as_ref() != Some(path));
-        let losses = skipped.map(|path| loss(name, path.replace("::", "."), LossKind::Noted, unwritable)).collect();
+        let losses = skipped.map(|path| loss(name, path.replace("::", "."), LossKind::Withheld, unwritable)).collect();
         self.add_losses(losses);
     }
 
