@@ -101,14 +101,15 @@ impl Converter<'_, '_> {
 
     /// Converts the entries of the map at the start of `whole`.
     fn map(&mut self, whole: &[u8], length: u32, guide: Option<&[u8]>, depth: u16) -> Result<(), DecodeError> {
-        let known: BTreeMap<_, _> = self.elements(guide, b"{").entries().collect();
-        let find = |key: &[u8]| known.get(key).copied();
+        // Each guide is used once, because repeated keys would otherwise multiply the work.
+        let mut known: BTreeMap<_, _> = self.elements(guide, b"{").entries().collect();
+        let has_data = known.contains_key(&b"\"data\""[..]);
         let dtype = LazyCell::new(|| tensor_dtype(whole));
         self.out.push(b'{');
         let first = self.out.len();
         for _ in 0..length {
             let name = key_text(self.tokens.value()?)?;
-            let is_of_tensor = matches!(&*name, "dtype" | "data") && find(b"\"data\"").is_none() && dtype.is_some();
+            let is_of_tensor = matches!(&*name, "dtype" | "data") && !has_data && dtype.is_some();
             if is_of_tensor && name == "dtype" {
                 self.tokens.value()?;
                 continue;
@@ -118,7 +119,7 @@ impl Converter<'_, '_> {
             }
             if is_of_tensor {
                 let data = self.tokens.value()?;
-                let values = find(b"\"values\"").ok_or_else(|| DecodeError::custom(UNKNOWN_TENSOR))?;
+                let values = known.remove(&b"\"values\""[..]).ok_or_else(|| DecodeError::custom(UNKNOWN_TENSOR))?;
                 self.out.extend_from_slice(b"\"values\":");
                 match (*dtype, &self.pairing) {
                     (Some(dtype), Some(_)) => tensor::put_values(dtype, data, self.out)?,
@@ -128,7 +129,7 @@ impl Converter<'_, '_> {
             }
             let key = self.out.len();
             self.put(&name)?;
-            let guide = find(&self.out[key..]);
+            let guide = known.remove(&self.out[key..]);
             self.out.push(b':');
             self.value(guide, depth)?;
         }
