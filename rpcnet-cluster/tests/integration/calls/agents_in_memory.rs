@@ -2,8 +2,8 @@
 
 use std::{error::Error, future::ready, io, sync::Arc, time::Duration};
 
-use rpcnet::{PeerIdentity, Target, User, prelude::*};
-use rpcnet_cluster::{ClusterClient, DialIn, DialInWorkers};
+use rpcnet::{Metadata, PeerIdentity, Target, User, interceptors::Call, prelude::*};
+use rpcnet_cluster::{ClusterClient, DialIn, DialInWorkers, NodeId, StaticWorkers, WorkerInfo};
 use tokio::time::{Instant, sleep};
 
 use crate::common::{until, within};
@@ -14,6 +14,10 @@ type TestResult<T = ()> = Result<T, Box<dyn Error>>;
 trait Agent {
     /// Returns the name of the caller.
     async fn work(&self) -> Option<String>;
+
+    async fn entry(&self, name: String) -> Option<String> {
+        Context::current()?.metadata().text(&name).map(String::from)
+    }
 }
 
 /// An agent whose work takes this long.
@@ -46,14 +50,29 @@ struct Director {
 
 impl Director {
     async fn start() -> TestResult<Self> {
+        Self::start_with(DialInWorkers::new(|worker| Ok(worker.tags.clone()))).await
+    }
+
+    /// Starts a director that shares its agents, and reaches those of `other`.
+    async fn start_sharing(other: Option<&Self>) -> TestResult<Self> {
+        let id = NodeId::new("other")?;
+        let other = other.map(|other| other.target("control").with_server_identity(PeerIdentity::new(["control"])));
+        let others = StaticWorkers::new(other.map(|target| WorkerInfo::from_target(id, target)));
         let workers = DialInWorkers::new(|worker| Ok(worker.tags.clone()));
+        Self::start_with(workers.with_other_directors(others, ["control"])).await
+    }
+
+    async fn start_with(workers: DialInWorkers) -> TestResult<Self> {
         let config = ServerConfig::without_tls().with_simulated_network().with_calls_to_clients(true);
         let server = Server::builder(config.build()?).authenticate(|caller| {
             let name = caller.peer_identity().and_then(|identity| identity.names().next());
             ready(name.map(User::named).ok_or_else(|| RpcError::unauthenticated("no name")))
         });
-        let server = server.service(workers.service()).service(AdminServer::new(())).start().await?;
-        Ok(Self { server: Arc::new(server), agents: ClusterClient::new(workers, client_config()?) })
+        let server = server.interceptor(|call: &mut Call| call.metadata_mut().insert("password", "of the director"));
+        let server = server.service(workers.service()).service(AdminServer::new(()));
+        let agents = ClusterClient::new(workers, client_config()?);
+        let server = server.service(AgentServer::forward(agents.channel(""))).start().await?;
+        Ok(Self { server: Arc::new(server), agents })
     }
 
     /// Returns the target for the client `name`.
@@ -92,6 +111,21 @@ async fn agent_with_allow_serves_only_the_director_that_it_names() -> TestResult
         let _agent = director.add(name, known_as, Duration::ZERO).await?;
         assert_eq!(director.agent(name).work().await.expect_err("refused").kind(), ErrorKind::PermissionDenied);
     }
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn second_director_keeps_the_entries_of_its_interceptors() -> TestResult {
+    let second = Director::start_sharing(None).await?;
+    let _agent = second.add("web", Some("control"), Duration::ZERO).await?;
+    let first = Director::start_sharing(Some(&second)).await?;
+    within("the other director's agent", first.agents.channel_to("web").ready()).await?;
+    assert_eq!(first.agent("web").entry("password".into()).await?, None);
+
+    let mut metadata = Metadata::new();
+    metadata.insert("password", "of the call")?;
+    let entry = first.agent("web").with_metadata(metadata).entry("password".into()).await?;
+    assert_eq!(entry.as_deref(), Some("of the call"));
     Ok(())
 }
 
