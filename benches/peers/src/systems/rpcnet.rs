@@ -219,7 +219,8 @@ impl<C: Over> System for Rpcnet<C> {
         let builder = Server::builder(ServerConfig::without_port().build()?).service(EchoServer::new(Handler));
         let server = Box::leak(Box::new(with_slots(builder, setup).start().await?));
         let worker = DialIn::new("worker", client_config::<C>(setup)?).with_director(target::<C>(director, setup));
-        Ok(worker.start(server)?)
+        worker.start(server)?;
+        Ok(())
     }
 }
 
