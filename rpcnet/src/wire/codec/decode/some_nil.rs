@@ -4,7 +4,8 @@
 //! `deserialize_with` function of a "double option" needs only the inner `None`, and refuses the other form. serde can
 //! swallow that refusal: a flattened `Option` then becomes `None`, and an untagged enum takes a later variant.
 //!
-//! So the refusals are counted. A `Some(None)` keeps both levels unless that causes more refusals than `None`.
+//! So after a refusal, the swallowed errors are counted. A `Some(None)` keeps both levels unless that causes more errors
+//! than `None`. A refusal alone proves nothing, because it may come from a variant that fails in either form.
 
 use std::{
     cell::RefCell,
@@ -22,17 +23,17 @@ pub(super) fn read_until_accepted(
     read: &mut dyn FnMut() -> Result<(), DecodeError>,
 ) -> Result<(), DecodeError> {
     let mut read = |kept| {
-        let outer = READING.replace(Some(Reading { kept, name: 0, places: Vec::new(), refusals: 0 }));
+        let outer = READING.replace(Some(Reading { kept, name: 0, places: Vec::new(), errors: Errors::default() }));
         let result = read();
-        let (places, refusals) = READING.replace(outer).map_or_else(Default::default, |it| (it.places, it.refusals));
-        result.map(|()| (places, refusals))
+        let (places, errors) = READING.replace(outer).map_or_else(Default::default, |it| (it.places, it.errors));
+        result.map(|()| (places, errors))
     };
-    let refusals_of_all = read(Kept::All).ok().map(|(_, refusals)| refusals);
-    if refusals_of_all == Some(0) {
+    let with_all = read(Kept::All).ok().map(|(_, errors)| errors);
+    if with_all.is_some_and(|errors| errors.refusals == 0) {
         return Ok(());
     }
-    let (places, refusals_max) = match (read(Kept::Only(BTreeSet::new())), refusals_of_all) {
-        (Ok((places, refusals)), of_all) if of_all.is_none_or(|of_all| of_all > refusals) => (places, refusals),
+    let (places, errors_max) = match (read(Kept::Only(BTreeSet::new())), with_all) {
+        (Ok((places, errors)), _) if with_all.is_none_or(|with_all| with_all.all > errors.all) => (places, errors.all),
         (Err(error), None) => return Err(error),
         _ => return read(Kept::All).map(drop),
     };
@@ -48,14 +49,19 @@ pub(super) fn read_until_accepted(
     if groups.len() > TRIALS_MIN.max(TRIAL_BYTES / message_bytes.max(1)) {
         return Err(DecodeError::custom(TOO_MANY));
     }
-    let is_accepted = |group: &Group| read(Kept::Only([*group].into())).is_ok_and(|(_, count)| count <= refusals_max);
+    let is_accepted = |group: &Group| read(Kept::Only([*group].into())).is_ok_and(|(_, it)| it.all <= errors_max);
     let accepted = groups.into_iter().filter(is_accepted).collect();
     read(Kept::Only(accepted)).map(drop)
 }
 
-/// Records that a type has refused `None` or `Some`.
+/// Records that a type has reported an error.
+pub(super) fn count_error() {
+    with_reading(|reading| reading.errors.all += 1);
+}
+
+/// Records that the reason for an error is `None` or `Some`.
 pub(super) fn count_refusal() {
-    with_reading(|reading| reading.refusals += 1);
+    with_reading(|reading| reading.errors.refusals += 1);
 }
 
 impl Decoder<'_> {
@@ -88,6 +94,12 @@ struct Reading {
     name: u64,
     /// The position and the name of each buffered `Some(None)`.
     places: Vec<(usize, u64)>,
+    errors: Errors,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Errors {
+    all: usize,
     refusals: usize,
 }
 
@@ -191,6 +203,20 @@ mod tests {
         let steps = [Step::Limit { limit: Some(None) }, Step::Patch(clearing()), Step::Flag { flag: Some(()) }];
         check(&steps.iter().cloned().cycle().take(3000).collect::<Vec<_>>());
         check(&vec![Step::Forward { email: Some(None) }, Step::Patch(clearing())]);
+    }
+
+    #[test]
+    fn refusal_of_a_variant_that_fails_anyway_does_not_count() {
+        #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+        #[serde(untagged)]
+        enum Save {
+            Create { name: String, email: Option<String> },
+            Update { id: u64, email: Option<Option<String>>, phone: Option<Option<u64>> },
+        }
+        let update = Save::Update { id: 7, email: Some(None), phone: Some(None) };
+        check(&update);
+        check(&vec![update.clone(); 3000]);
+        check(&(update, Step::Patch(clearing())));
     }
 
     #[test]
