@@ -4,8 +4,8 @@
 //! `deserialize_with` function of a "double option" needs only the inner `None`, and refuses the other form. serde can
 //! swallow that refusal: a flattened `Option` then becomes `None`, and an untagged enum takes a later variant.
 //!
-//! So after a refusal, the swallowed errors are counted. A `Some(None)` keeps both levels unless that causes more errors
-//! than `None`. A refusal alone proves nothing, because it may come from a variant that fails in either form.
+//! So the refusals are counted. A `Some(None)` keeps both levels unless that causes more refusals than `None`, and the
+//! result has no use for them. Otherwise, the refusal has come from a variant that fails anyway.
 
 use std::{
     cell::RefCell,
@@ -13,7 +13,10 @@ use std::{
     hash::{DefaultHasher, Hash, Hasher},
 };
 
-use serde::de::Error as _;
+use serde::{
+    de::{Deserializer, Error as _, Visitor},
+    forward_to_deserialize_any,
+};
 
 use super::{DecodeError, Decoder, Start};
 
@@ -28,12 +31,14 @@ pub(super) fn read_until_accepted(
         let (places, errors) = READING.replace(outer).map_or_else(Default::default, |it| (it.places, it.errors));
         result.map(|()| (places, errors))
     };
-    let with_all = read(Kept::All).ok().map(|(_, errors)| errors);
-    if with_all.is_some_and(|errors| errors.refusals == 0) {
+    let refusals_of_all = read(Kept::All).ok().map(|(_, errors)| errors.refusals);
+    if refusals_of_all == Some(0) {
         return Ok(());
     }
-    let (places, errors_max) = match (read(Kept::Only(BTreeSet::new())), with_all) {
-        (Ok((places, errors)), _) if with_all.is_none_or(|with_all| with_all.all > errors.all) => (places, errors.all),
+    let (places, refusals_max) = match (read(Kept::Only(BTreeSet::new())), refusals_of_all) {
+        (Ok((places, Errors { refusals, .. })), of_all) if of_all.is_none_or(|of_all| of_all > refusals) => {
+            (places, refusals)
+        }
         (Err(error), None) => return Err(error),
         _ => return read(Kept::All).map(drop),
     };
@@ -43,13 +48,18 @@ pub(super) fn read_until_accepted(
         .into_iter()
         .map(|(position, name)| if is_few { Group::At(position) } else { Group::Named(name) })
         .collect();
-    if groups.len() == 1 {
+    if groups.len() == 1 && refusals_of_all.is_none() {
         return Ok(());
     }
     if groups.len() > TRIALS_MIN.max(TRIAL_BYTES / message_bytes.max(1)) {
         return Err(DecodeError::custom(TOO_MANY));
     }
-    let is_accepted = |group: &Group| read(Kept::Only([*group].into())).is_ok_and(|(_, it)| it.all <= errors_max);
+    let is_accepted = |group: &Group| {
+        read(Kept::Only([*group].into())).is_ok_and(|(_, kept)| {
+            let is_ignored = |(_, excessive): (_, Errors)| excessive.all <= kept.all;
+            kept.refusals <= refusals_max || !read(Kept::Excessive(*group)).is_ok_and(is_ignored)
+        })
+    };
     let accepted = groups.into_iter().filter(is_accepted).collect();
     read(Kept::Only(accepted)).map(drop)
 }
@@ -64,7 +74,7 @@ pub(super) fn count_refusal() {
     with_reading(|reading| reading.errors.refusals += 1);
 }
 
-impl Decoder<'_> {
+impl<'de> Decoder<'de> {
     /// Records the next value, which is the key of an entry.
     #[cold]
     pub(super) fn note_name(&self) {
@@ -75,15 +85,56 @@ impl Decoder<'_> {
         with_reading(|reading| reading.name = name.finish());
     }
 
-    /// Returns whether the `Some(None)` at the cursor keeps both levels in this reading.
-    pub(super) fn keeps_some(&self) -> bool {
+    /// Decodes a buffered `Some(None)` in the form that it has in this reading. The cursor is at its nil.
+    pub(super) fn chosen_form<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, DecodeError> {
+        match self.form() {
+            Form::Both => self.wrapped(|decoder| visitor.visit_some(decoder)),
+            Form::Inner => self.value(visitor, true),
+            Form::Excessive => self.cursor.byte().and_then(|_| visitor.visit_some(Levels(EXCESSIVE_LEVELS))),
+        }
+    }
+
+    fn form(&self) -> Form {
         let position = self.cursor.bytes_left();
-        let keeps = with_reading(|reading| {
+        let form = with_reading(|reading| {
             reading.places.push((position, reading.name));
-            let Kept::Only(groups) = &reading.kept else { return true };
-            groups.contains(&Group::At(position)) || groups.contains(&Group::Named(reading.name))
+            let own = [Group::At(position), Group::Named(reading.name)];
+            match &reading.kept {
+                Kept::All => Form::Both,
+                Kept::Only(groups) if own.iter().any(|group| groups.contains(group)) => Form::Both,
+                Kept::Excessive(group) if own.contains(group) => Form::Excessive,
+                Kept::Only(_) | Kept::Excessive(_) => Form::Inner,
+            }
         });
-        keeps.unwrap_or(true)
+        form.unwrap_or(Form::Both)
+    }
+}
+
+enum Form {
+    /// `Some(None)`.
+    Both,
+    /// `None`.
+    Inner,
+    /// More levels than any type has, which only a type that ignores the value accepts.
+    Excessive,
+}
+
+/// Presents `None` within this number of `Some`.
+struct Levels(u8);
+
+impl<'de> Deserializer<'de> for Levels {
+    type Error = DecodeError;
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
+        match self.0.checked_sub(1) {
+            Some(levels) => visitor.visit_some(Self(levels)),
+            None => visitor.visit_unit(),
+        }
+    }
+
+    forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf option unit unit_struct
+        newtype_struct seq tuple tuple_struct map struct enum identifier ignored_any
     }
 }
 
@@ -107,6 +158,8 @@ struct Errors {
 enum Kept {
     All,
     Only(BTreeSet<Group>),
+    /// None, and these get [`Form::Excessive`].
+    Excessive(Group),
 }
 
 /// Places that are tried together.
@@ -123,6 +176,8 @@ thread_local! {
 fn with_reading<T>(change: impl FnOnce(&mut Reading) -> T) -> Option<T> {
     READING.try_with(|reading| reading.borrow_mut().as_mut().map(change)).ok().flatten()
 }
+
+const EXCESSIVE_LEVELS: u8 = 3;
 
 /// The groups that any message may have. A small one may have more, until its trials read [`TRIAL_BYTES`] in total.
 const TRIALS_MIN: usize = 16;
@@ -217,6 +272,27 @@ mod tests {
         check(&update);
         check(&vec![update.clone(); 3000]);
         check(&(update, Step::Patch(clearing())));
+    }
+
+    #[test]
+    fn harmless_error_after_a_double_option_does_not_hide_its_refusal() {
+        #[derive(Debug, PartialEq, Serialize, Deserialize)]
+        #[serde(untagged)]
+        enum Id {
+            Number(u64),
+            Name(String),
+        }
+        #[derive(Debug, PartialEq, Serialize, Deserialize)]
+        #[serde(untagged)]
+        enum Save {
+            Patch {
+                #[serde(default, deserialize_with = "double_option")]
+                email: Option<Option<String>>,
+                owner: Id,
+            },
+            Touch {},
+        }
+        check(&Save::Patch { email: Some(None), owner: Id::Name("Ada".into()) });
     }
 
     #[test]
