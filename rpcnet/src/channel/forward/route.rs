@@ -55,7 +55,8 @@ use crate::{
 /// - fields with `skip` or `skip_serializing_if`
 /// - other masks, such as a hash, the last four digits, or a replaced number
 /// - fields of a type whose validation refuses all samples
-/// - fields within a type that has no description, such as an untagged or internally tagged enum or a struct with
+/// - fields of a tuple struct, and of the variants of an untagged enum after the first
+/// - fields within a type that has no description, such as an enum with `untagged` or `tag`, or a struct with
 ///   `flatten`, unless it derives `JsonSchema` and you use the feature `schemars`
 ///
 /// The check needs the feature `reflection`, and cannot run with `panic = "abort"`. Without it, the director treats all
@@ -67,9 +68,9 @@ use crate::{
 /// method's error, if that type can decode it. Otherwise, `not_found` and `unavailable` become `NoWorker`, and `denied`
 /// becomes `PermissionDenied`.
 ///
-/// The function runs again each time that a stream resumes. If it then returns an error, the stream keeps its channel.
-/// If the stream finds no worker for 3 s while the director has other workers, the stream ends, so that the caller
-/// resumes it elsewhere.
+/// The function runs again each time that a stream resumes. If it then returns an error, the stream keeps its channel,
+/// and waits there for a worker. Otherwise, a stream that finds no worker for 3 s while the director has other workers
+/// ends, so that the caller resumes it elsewhere.
 ///
 /// # Failures at a director
 ///
@@ -105,6 +106,8 @@ use crate::{
 /// - If a response has a `Tensor`, `Some(None)`, infinity or NaN, the call fails with `Internal`.
 ///
 /// After an unknown variant, these limits apply to the whole message.
+///
+/// If a request takes more than 1 MiB, the director may round the numbers that its own types declare as `f32`.
 pub struct RoutedCall<'a> {
     message: &'a Body,
     encoding: Encoding,
