@@ -78,7 +78,7 @@
 //!
 //! | gRPC | [`Metadata`](rpcnet::Metadata) |
 //! |---|---|
-//! | headers, except those of the protocols and most `rpcnet-…` headers | entries: up to 64 names and 16 KiB in total, or 8 KiB for a remote server |
+//! | headers, except the protocols' own and most `rpcnet-…` headers | entries: up to 64 names and 16 KiB in total, or 8 KiB for a remote server |
 //! | `rpcnet-priority` | the call's priority, which every client can set |
 //! | `traceparent`, `tracestate`, `baggage` | entries that the handler's own calls pass on |
 //! | a repeated text header of a request | one value, joined with commas |

@@ -221,7 +221,7 @@ async fn director_applies_the_validation_of_its_types() -> Outcome {
     Ok(())
 }
 
-/// Types that hide and validate more than those of their worker.
+/// Types that hide and validate more than the worker's types.
 mod strict {
     use super::*;
 

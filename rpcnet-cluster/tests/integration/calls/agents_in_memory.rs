@@ -53,7 +53,7 @@ impl Director {
         Self::start_with(DialInWorkers::new(|worker| Ok(worker.tags.clone()))).await
     }
 
-    /// Starts a director that shares its agents, and reaches those of `other`.
+    /// Starts a director that shares its agents, and reaches the agents of `other`.
     async fn start_sharing(other: Option<&Self>) -> TestResult<Self> {
         let id = NodeId::new("other")?;
         let other = other.map(|other| other.target("control").with_server_identity(PeerIdentity::new(["control"])));

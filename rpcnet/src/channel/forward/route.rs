@@ -108,6 +108,8 @@ use crate::{
 /// After an unknown variant, these limits apply to the whole message.
 ///
 /// If a request takes more than 1 MiB, the director may round the numbers that its own types declare as `f32`.
+///
+/// The conversion reads a value again for each level around it, so deeply nested messages take longer.
 pub struct RoutedCall<'a> {
     message: &'a Body,
     encoding: Encoding,

@@ -102,7 +102,7 @@ impl Pairing {
     }
 }
 
-/// Gives each source the first free guide with its fingerprint, or else the first of those that fit no source.
+/// Gives each source the first free guide with its fingerprint, or else the first guide that fits no source.
 fn pair<'s, 'g>(
     sources: impl Iterator<Item = &'s [u8]>,
     of_sources: &Parts,
