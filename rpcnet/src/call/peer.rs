@@ -89,8 +89,8 @@ pub(crate) fn canonical(addr: SocketAddr) -> SocketAddr {
 /// - Servers ping quiet WebSocket clients, because browsers throttle the timers of hidden tabs.
 /// - After a server has handed its port over, the old process accepts no more byte streams, even if its successor ends.
 /// - `with_max_mtu`, `with_busy_polling` and `with_congestion_controller` have no effect. TCP uses the system's
-///   congestion control, on Linux with pacing. QUIC by default uses BBR if the round trip takes 2 ms or more, so that
-///   lost and late packets lower the rate only a little.
+///   congestion control. QUIC by default uses BBR if the round trip takes 2 ms or more, so that lost and late packets
+///   lower the rate only a little.
 /// - Beyond `with_max_concurrent_handshakes`, or half of that limit from one address, clients are refused instead of
 ///   delayed.
 /// - Each connection takes a file descriptor. Raise `ulimit -n` above `with_max_connections`.

@@ -60,23 +60,6 @@ pub fn limit_unsent(stream: &TcpStream, bytes: u32) {
     let _ = SockRef::from(stream).set_tcp_notsent_lowat(bytes);
 }
 
-/// Makes the kernel spread a socket's packets over the round trip. Does nothing on other systems than Linux.
-///
-/// CUBIC otherwise sends a large message in one burst, which overflows the queue of a long link.
-#[cfg(feature = "tcp")]
-#[cfg_attr(not(linux), expect(unused_variables))]
-pub(crate) fn pace(stream: &TcpStream) {
-    #[cfg(linux)]
-    {
-        use nix::{libc, setsockopt_impl, sockopt_impl};
-
-        /// Any limit turns pacing on, and `usize::MAX` means none.
-        const UNREACHABLE_RATE: usize = usize::MAX - 1;
-        sockopt_impl!(MaxPacingRate, SetOnly, libc::SOL_SOCKET, libc::SO_MAX_PACING_RATE, usize);
-        let _ = nix::sys::socket::setsockopt(stream, MaxPacingRate, &UNREACHABLE_RATE);
-    }
-}
-
 /// Ends the connection if data stays unacknowledged for `timeout`. Does nothing on other systems than Linux.
 #[cfg_attr(not(linux), expect(unused_variables))]
 pub fn limit_unacknowledged(stream: &TcpStream, timeout: Duration) {

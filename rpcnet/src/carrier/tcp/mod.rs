@@ -16,11 +16,7 @@ pub(crate) use listener::{Accepted, Listener, bind};
 
 pub(crate) use super::byte_stream::{Socket, buffered};
 use super::{Connected, byte_stream::BUFFER_BYTES};
-use crate::{
-    ClientConfig, RpcError,
-    config::TargetRoute,
-    sys::{limit_unsent, pace},
-};
+use crate::{ClientConfig, RpcError, config::TargetRoute, sys::limit_unsent};
 
 /// Connects to the server at `addr` over the byte stream of `route`.
 ///
@@ -42,6 +38,5 @@ pub(crate) fn prepare(stream: TcpStream) -> Socket {
     // QMux limits its data in flight by the link's rate. If that drops suddenly, the kernel must not hold megabytes of a
     // large message, because later calls would wait behind them.
     limit_unsent(&stream, BUFFER_BYTES as u32);
-    pace(&stream);
     buffered(stream)
 }
