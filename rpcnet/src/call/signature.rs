@@ -249,7 +249,7 @@ impl<T: Payload, E: Payload + 'static> WireOutcome for Result<T, E> {
     }
 
     fn decode_error(body: &[u8], limits: ResponseLimits) -> Result<E, RpcError> {
-        wire::decode_limited(body, limits)
+        wire::decode_response(body.into(), &mut ReceivedLists::default(), limits)
     }
 
     #[inline]

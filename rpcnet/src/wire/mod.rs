@@ -39,8 +39,7 @@ pub(crate) use codec::json::{
 pub(crate) use codec::{
     Arguments, Body, BodyBuilder, Cursor, DEPTH, DEPTH_DEFAULT, DecodeItem, Payload, ReceivedLists, ResponseLimits,
     Scratch, SentArguments, SentLists, StandsFor, ValueMemory, compress, copy_if_small, decode, decode_argument,
-    decode_limited, decode_response, decompress, encode, encode_as, encode_item, encode_within, item_decoder, lend,
-    original_bytes,
+    decode_response, decompress, encode, encode_as, encode_item, encode_within, item_decoder, lend, original_bytes,
 };
 pub(crate) use codec::{defines_lists, extends, find_field, with_field, without_rows};
 #[cfg(feature = "json")]

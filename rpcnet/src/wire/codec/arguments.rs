@@ -121,9 +121,13 @@ macro_rules! tuples {
                 match encoding {
                     Encoding::MessagePack | Encoding::Rows => {
                         let names = Names { known: names, accepts_unknown: true };
-                        decode::read(message.into(), &mut ReceivedLists::default(), memory, |decoder| {
-                            decoder.only_map(names.known, &names, Map(names, PhantomData))
-                        })
+                        decode::read(
+                            message.into(),
+                            &mut ReceivedLists::default(),
+                            memory,
+                            |decoder| decoder.only_map(names.known, &names, Map(names, PhantomData)),
+                            |values: &Self, out| values.encode(names.known, Encoding::MessagePack, out).is_ok(),
+                        )
                         .map_err(not_decoded)
                     }
                     #[cfg(feature = "json")]
@@ -330,7 +334,14 @@ pub(crate) fn decode_argument<T: DeserializeOwned>(
     match encoding {
         Encoding::MessagePack | Encoding::Rows => {
             let lists = &mut ReceivedLists::default();
-            decode::read(message.into(), lists, memory, |decoder| decoder.deserialize_map(find())).map_err(not_decoded)
+            decode::read(
+                message.into(),
+                lists,
+                memory,
+                |decoder| decoder.deserialize_map(find()),
+                decode::write_nothing,
+            )
+            .map_err(not_decoded)
         }
         #[cfg(feature = "json")]
         Encoding::Json => {

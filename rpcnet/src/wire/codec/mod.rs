@@ -104,41 +104,58 @@ pub(crate) fn decode<'a, T: DeserializeOwned>(message: impl Into<Cursor<'a>>) ->
 }
 
 /// Decodes a single message like [`decode`], within the limits of a client.
-pub(crate) fn decode_limited<'a, T: DeserializeOwned>(
+fn decode_limited<'a, T: DeserializeOwned>(
     message: impl Into<Cursor<'a>>,
     limits: ResponseLimits,
 ) -> Result<T, RpcError> {
-    decode_response(message.into(), &mut ReceivedLists::default(), limits)
+    read_limited(message.into(), &mut ReceivedLists::default(), limits, decode::write_nothing)
 }
 
-/// Decodes a response or the next item of a stream of responses, like [`decode`].
+/// Decodes a response, an error or the next item of a stream of responses, like [`decode`].
 #[inline]
-pub(crate) fn decode_response<T: DeserializeOwned>(
+pub(crate) fn decode_response<T: Payload>(
     message: Cursor<'_>,
     lists: &mut ReceivedLists,
     limits: ResponseLimits,
 ) -> Result<T, RpcError> {
-    let has_room = value_memory::limit_for(message.clone(), limits.message_bytes_max);
-    let depth_max = || limits.depth_max;
-    decode_within(message, lists, &ValueMemory::new(&has_room).with_depth_max(&depth_max)).map_err(undecodable::<T>)
+    read_limited(message, lists, limits, write_again)
 }
 
-/// Decodes a `T` like [`decode_response`], but fails if the value needs more than the available `memory`.
+#[inline]
+fn read_limited<T: DeserializeOwned>(
+    message: Cursor<'_>,
+    lists: &mut ReceivedLists,
+    limits: ResponseLimits,
+    write: impl Fn(&T, &mut Vec<u8>) -> bool,
+) -> Result<T, RpcError> {
+    let has_room = value_memory::limit_for(message.clone(), limits.message_bytes_max);
+    let depth_max = || limits.depth_max;
+    decode_within(message, lists, &ValueMemory::new(&has_room).with_depth_max(&depth_max), write)
+        .map_err(undecodable::<T>)
+}
+
+/// Decodes a `T`, but fails if the value needs more than the available `memory`. See [`decode::read`] for `write`.
 #[inline]
 fn decode_within<T: DeserializeOwned>(
     message: Cursor<'_>,
     lists: &mut ReceivedLists,
     memory: &ValueMemory<'_>,
+    write: impl Fn(&T, &mut Vec<u8>) -> bool,
 ) -> Result<T, DecodeError> {
-    decode::read(message, lists, memory, |decoder| decoder.typed())
+    decode::read(message, lists, memory, |decoder| decoder.typed(), write)
+}
+
+#[cold]
+fn write_again<T: Serialize>(value: &T, out: &mut Vec<u8>) -> bool {
+    encode(value, out).is_ok()
 }
 
 /// Returns the function that decodes the items of a stream of requests.
 pub(crate) fn item_decoder<T: Payload>(encoding: Encoding) -> DecodeItem<T> {
     match encoding {
-        Encoding::MessagePack | Encoding::Rows => {
-            |message, lists, memory| decode_within((&**message).into(), lists, memory).map_err(undecodable_item)
-        }
+        Encoding::MessagePack | Encoding::Rows => |message, lists, memory| {
+            decode_within((&**message).into(), lists, memory, write_again).map_err(undecodable_item)
+        },
         #[cfg(feature = "json")]
         Encoding::Json => |message, _, memory| json::decode_item(message, memory).map_err(undecodable_item),
     }

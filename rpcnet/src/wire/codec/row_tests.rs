@@ -14,8 +14,8 @@ use serde::{
 };
 
 use super::{
-    Cursor, ReceivedLists, ResponseLimits, SentLists, ValueMemory, decode, decode_response, decode_within, encode_as,
-    encode_item,
+    Cursor, ReceivedLists, ResponseLimits, SentLists, ValueMemory, decode, decode::write_nothing, decode_response,
+    decode_within, encode_as, encode_item, read_limited,
 };
 use crate::wire::proto::Encoding;
 
@@ -193,7 +193,7 @@ fn encoded_items(items: &[Sent]) -> Vec<Vec<u8>> {
 /// Decodes a message from buffers of `piece_bytes` bytes, and describes the value or the error.
 fn outcome<T: DeserializeOwned + Debug>(message: &[u8], piece_bytes: usize, lists: &mut ReceivedLists) -> String {
     let pieces: Vec<_> = message.chunks(piece_bytes).map(Bytes::copy_from_slice).collect();
-    match decode_response::<T>(Cursor::new(&[], &pieces), lists, ResponseLimits::DEFAULT) {
+    match read_limited::<T>(Cursor::new(&[], &pieces), lists, ResponseLimits::DEFAULT, write_nothing) {
         Ok(value) => format!("{value:?}"),
         Err(error) => error.to_string(),
     }
@@ -337,7 +337,8 @@ fn names_count_towards_the_memory_limit_for_each_row() {
         let has_room = |bytes| reserved.replace(bytes) < bytes;
         let mut lists = ReceivedLists::default();
         let memory = ValueMemory::new(&has_room);
-        decode_within::<Vec<BTreeMap<String, u16>>>((&*message).into(), &mut lists, &memory).expect("valid");
+        decode_within::<Vec<BTreeMap<String, u16>>>((&*message).into(), &mut lists, &memory, write_nothing)
+            .expect("valid");
         reserved.get()
     };
     assert!(reserved(64) > reserved(1) + 5_000_000);
@@ -354,6 +355,11 @@ fn a_derived_struct_with_the_same_fields_does_not_read_the_names() {
     // With its names, the list would need a reservation.
     let mut lists = ReceivedLists::default();
     let memory = ValueMemory::new(&|_| false);
-    let decoded = decode_within::<Vec<Generic<u8>>>((&*encoded(&list, Encoding::Rows)).into(), &mut lists, &memory);
+    let decoded = decode_within::<Vec<Generic<u8>>>(
+        (&*encoded(&list, Encoding::Rows)).into(),
+        &mut lists,
+        &memory,
+        write_nothing,
+    );
     assert_eq!(decoded.expect("the names are not counted"), list);
 }

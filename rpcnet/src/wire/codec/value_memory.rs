@@ -202,7 +202,7 @@ mod tests {
     use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
     use super::*;
-    use crate::wire::codec;
+    use crate::wire::codec::{self, decode::write_nothing};
 
     /// Returns the number of bytes that `decode` reserves.
     fn reserved_by<T, E: std::fmt::Debug>(decode: impl FnOnce(&ValueMemory<'_>) -> Result<T, E>) -> usize {
@@ -217,7 +217,7 @@ mod tests {
 
     /// Decodes a message, and returns the number of bytes that were reserved.
     fn reserved<T: DeserializeOwned>(message: &[u8]) -> usize {
-        reserved_by(|memory| codec::decode_within::<T>(message.into(), &mut Default::default(), memory))
+        reserved_by(|memory| codec::decode_within::<T>(message.into(), &mut Default::default(), memory, write_nothing))
     }
 
     fn encoded(value: &impl Serialize) -> Vec<u8> {
@@ -311,7 +311,7 @@ mod tests {
         let decode = |length| {
             let message = encoded(&vec![[0_u8; 0]; length]);
             let memory = ValueMemory::new(&resize);
-            codec::decode_within::<Vec<Vec<u8>>>((&*message).into(), &mut Default::default(), &memory)
+            codec::decode_within::<Vec<Vec<u8>>>((&*message).into(), &mut Default::default(), &memory, write_nothing)
         };
         assert!(decode(1_000).is_ok());
         assert!(decode(10_000).is_err());

@@ -10,7 +10,7 @@ use serde::{
     },
 };
 
-use super::{Buffered, DecodeError, Decoder};
+use super::{DecodeError, Decoder};
 use crate::wire::codec::{cursor::Cursor, marker::NIL};
 
 /// The remaining entries of a map.
@@ -134,9 +134,6 @@ fn key<'de, S: DeserializeSeed<'de>>(
     seed: S,
 ) -> Result<S::Value, DecodeError> {
     swap_names(names, &mut decoder.cursor);
-    if decoder.buffered == Buffered::Chosen {
-        decoder.note_name();
-    }
     let key = seed.deserialize(&mut *decoder);
     swap_names(names, &mut decoder.cursor);
     key

@@ -72,7 +72,6 @@ impl DecodeError {
 impl de::Error for DecodeError {
     #[cold]
     fn custom<T: fmt::Display>(message: T) -> Self {
-        some_nil::count_error();
         Self::Custom(Box::new(printable(&message.to_string()).into()))
     }
 

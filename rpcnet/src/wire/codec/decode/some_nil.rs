@@ -4,198 +4,178 @@
 //! `deserialize_with` function of a "double option" needs only the inner `None`, and refuses the other form. serde can
 //! swallow that refusal: a flattened `Option` then becomes `None`, and an untagged enum takes a later variant.
 //!
-//! So the refusals are counted. A `Some(None)` keeps both levels unless that causes more refusals than `None`, and the
-//! result has no use for them. Otherwise, the refusal has come from a variant that fails anyway.
+//! So after a refusal, the message is read with inner forms, and the result is encoded again. Each `Some(None)` that it
+//! has lost gets both levels in a further reading.
 
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     collections::BTreeSet,
     hash::{DefaultHasher, Hash, Hasher},
 };
 
-use serde::{
-    de::{Deserializer, Error as _, Visitor},
-    forward_to_deserialize_any,
+use serde::de::Visitor;
+
+use super::{DecodeError, Decoder, ReceivedLists, Target};
+use crate::wire::codec::{
+    DEPTH,
+    marker::SOME_NIL,
+    untyped::{Token, Tokens},
 };
 
-use super::{DecodeError, Decoder, Start};
-
-/// Reads a message of `message_bytes` until its types accept their forms. The last reading has the result.
-pub(super) fn read_until_accepted(
-    message_bytes: usize,
-    read: &mut dyn FnMut() -> Result<(), DecodeError>,
-) -> Result<(), DecodeError> {
-    let mut read = |kept| {
-        let outer = READING.replace(Some(Reading { kept, name: 0, places: Vec::new(), errors: Errors::default() }));
-        let result = read();
-        let (places, errors) = READING.replace(outer).map_or_else(Default::default, |it| (it.places, it.errors));
-        result.map(|()| (places, errors))
-    };
-    let refusals_of_all = read(Kept::All).ok().map(|(_, errors)| errors.refusals);
-    if refusals_of_all == Some(0) {
-        return Ok(());
-    }
-    let (places, refusals_max) = match (read(Kept::Only(BTreeSet::new())), refusals_of_all) {
-        (Ok((places, Errors { refusals, .. })), of_all) if of_all.is_none_or(|of_all| of_all > refusals) => {
-            (places, refusals)
-        }
-        (Err(error), None) => return Err(error),
-        _ => return read(Kept::All).map(drop),
-    };
-    // A long list has many places, but few fields.
-    let is_few = places.len() <= TRIALS_MIN;
-    let groups: BTreeSet<_> = places
-        .into_iter()
-        .map(|(position, name)| if is_few { Group::At(position) } else { Group::Named(name) })
-        .collect();
-    if groups.len() == 1 && refusals_of_all.is_none() {
-        return Ok(());
-    }
-    if groups.len() > TRIALS_MIN.max(TRIAL_BYTES / message_bytes.max(1)) {
-        return Err(DecodeError::custom(TOO_MANY));
-    }
-    let is_accepted = |group: &Group| {
-        read(Kept::Only([*group].into())).is_ok_and(|(_, kept)| {
-            let is_ignored = |(_, excessive): (_, Errors)| excessive.all <= kept.all;
-            kept.refusals <= refusals_max || !read(Kept::Excessive(*group)).is_ok_and(is_ignored)
-        })
-    };
-    let accepted = groups.into_iter().filter(is_accepted).collect();
-    read(Kept::Only(accepted)).map(drop)
+/// Returns whether the first reading, in which each `Some(None)` has had both levels, has the right result.
+///
+/// A double option of a type that accepts nil refuses nothing. It gets a level too many, which cannot be encoded.
+pub(super) fn are_both_levels_accepted(target: &dyn Target) -> bool {
+    REFUSALS.get() == 0 && target.write(&mut Vec::new())
 }
 
-/// Records that a type has reported an error.
-pub(super) fn count_error() {
-    with_reading(|reading| reading.errors.all += 1);
+/// Reads `message` at most three times. The last reading has the result that keeps the most `Some(None)`.
+pub(super) fn choose_forms(
+    message: &[u8],
+    lists: &ReceivedLists,
+    target: &mut dyn Target,
+    read: &dyn Fn(&mut dyn Target) -> Result<(), DecodeError>,
+) -> Result<(), DecodeError> {
+    let sent = places(message, lists);
+    let mut read = |has_inner_form: &dyn Fn(&Place) -> bool| {
+        let inner = sent.iter().filter(|place| has_inner_form(place)).map(|place| place.position);
+        let outer = INNER_FORMS.replace(inner.collect());
+        forget_refusals();
+        let result = read(target);
+        INNER_FORMS.set(outer);
+        result.map(|()| Outcome::of(target))
+    };
+    let inner = read(&|_| true);
+    let is_kept = |place: &Place| inner.as_ref().is_ok_and(|inner| inner.paths.contains(&place.path));
+    if inner.is_ok() && sent.iter().all(is_kept) {
+        return Ok(());
+    }
+    match (read(&is_kept), inner) {
+        (Ok(mixed), Ok(inner)) if !inner.is_better_than(&mixed) => Ok(()),
+        (Ok(_), Err(_)) => Ok(()),
+        (Err(_), Err(error)) => Err(error),
+        (_, Ok(_)) => read(&|_| true).map(drop),
+    }
+}
+
+/// What a reading has made of the `Some(None)` of a message.
+struct Outcome {
+    /// The paths at which its result has one.
+    paths: BTreeSet<u64>,
+    refusals: usize,
+}
+
+impl Outcome {
+    fn of(target: &dyn Target) -> Self {
+        let (refusals, mut message) = (REFUSALS.get(), Vec::new());
+        let kept = if target.write(&mut message) { places(&message, &ReceivedLists::default()) } else { Vec::new() };
+        Self { paths: kept.iter().map(|place| place.path).collect(), refusals }
+    }
+
+    /// The refusals decide for a type that does not write `Some(None)`.
+    fn is_better_than(&self, other: &Self) -> bool {
+        self.paths.len().cmp(&other.paths.len()).then(other.refusals.cmp(&self.refusals)).is_gt()
+    }
+}
+
+/// A `Some(None)` in a message.
+struct Place {
+    /// The number of bytes from its nil to the end of the message.
+    position: usize,
+    /// The hash of the keys and indices that lead to it.
+    path: u64,
+}
+
+/// Returns the places of a message, up to its first invalid part.
+fn places(message: &[u8], lists: &ReceivedLists) -> Vec<Place> {
+    let (mut tokens, mut places) = (Tokens(message), Vec::new());
+    // Each open container has its path, its keys, and the indices of its remaining values.
+    let mut open = vec![(0, Keys::Indices, 0..1)];
+    while let Some((parent, keys, indices)) = open.last_mut() {
+        let Some(index) = indices.next() else {
+            open.pop();
+            continue;
+        };
+        let key = match keys {
+            Keys::Indices => Ok(&[][..]),
+            Keys::InMessage => tokens.value(),
+            Keys::InList(names) => names.value(),
+        };
+        let (Ok(key), Ok(token)) = (key, tokens.token()) else { break };
+        let path = || hash((*parent, key, key.is_empty().then_some(index)));
+        let container = match token {
+            Token::Array(length) => (path(), Keys::Indices, 0..length),
+            Token::Map(length) => (path(), Keys::InMessage, 0..length),
+            Token::Row(number) => {
+                let Some(row) = lists.row(number) else { break };
+                (path(), Keys::InList(Tokens(row.names())), 0..row.len())
+            }
+            _ => {
+                let is_place = token == Token::Scalar(&SOME_NIL);
+                places.extend(is_place.then(|| Place { position: tokens.0.len() + 1, path: path() }));
+                continue;
+            }
+        };
+        if open.len() > usize::from(*DEPTH.end()) {
+            break;
+        }
+        open.push(container);
+    }
+    places
+}
+
+/// Where the keys of a container are.
+enum Keys<'a> {
+    Indices,
+    InMessage,
+    InList(Tokens<'a>),
+}
+
+fn hash(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
 }
 
 /// Records that the reason for an error is `None` or `Some`.
 pub(super) fn count_refusal() {
-    with_reading(|reading| reading.errors.refusals += 1);
+    REFUSALS.set(REFUSALS.get().saturating_add(1));
+}
+
+#[cold]
+pub(super) fn forget_refusals() {
+    REFUSALS.set(0);
 }
 
 impl<'de> Decoder<'de> {
-    /// Records the next value, which is the key of an entry.
-    #[cold]
-    pub(super) fn note_name(&self) {
-        let mut name = DefaultHasher::new();
-        if let Ok(Start::Text(text)) = self.clone().start() {
-            text.hash(&mut name);
-        }
-        with_reading(|reading| reading.name = name.finish());
-    }
-
     /// Decodes a buffered `Some(None)` in the form that it has in this reading. The cursor is at its nil.
     pub(super) fn chosen_form<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, DecodeError> {
-        match self.form() {
-            Form::Both => self.wrapped(|decoder| visitor.visit_some(decoder)),
-            Form::Inner => self.value(visitor, true),
-            Form::Excessive => self.cursor.byte().and_then(|_| visitor.visit_some(Levels(EXCESSIVE_LEVELS))),
-        }
+        if self.has_inner_form() { self.value(visitor, true) } else { self.wrapped(|inner| visitor.visit_some(inner)) }
     }
 
-    fn form(&self) -> Form {
-        let position = self.cursor.bytes_left();
-        let form = with_reading(|reading| {
-            reading.places.push((position, reading.name));
-            let own = [Group::At(position), Group::Named(reading.name)];
-            match &reading.kept {
-                Kept::All => Form::Both,
-                Kept::Only(groups) if own.iter().any(|group| groups.contains(group)) => Form::Both,
-                Kept::Excessive(group) if own.contains(group) => Form::Excessive,
-                Kept::Only(_) | Kept::Excessive(_) => Form::Inner,
-            }
-        });
-        form.unwrap_or(Form::Both)
+    fn has_inner_form(&self) -> bool {
+        INNER_FORMS.with_borrow(|positions| positions.contains(&self.cursor.bytes_left()))
     }
-}
-
-enum Form {
-    /// `Some(None)`.
-    Both,
-    /// `None`.
-    Inner,
-    /// More levels than any type has, which only a type that ignores the value accepts.
-    Excessive,
-}
-
-/// Presents `None` within this number of `Some`.
-struct Levels(u8);
-
-impl<'de> Deserializer<'de> for Levels {
-    type Error = DecodeError;
-
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        match self.0.checked_sub(1) {
-            Some(levels) => visitor.visit_some(Self(levels)),
-            None => visitor.visit_unit(),
-        }
-    }
-
-    forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf option unit unit_struct
-        newtype_struct seq tuple tuple_struct map struct enum identifier ignored_any
-    }
-}
-
-/// The state of one reading. serde creates its errors without the decoder, so this belongs to the thread.
-struct Reading {
-    kept: Kept,
-    /// The hash of the latest key.
-    name: u64,
-    /// The position and the name of each buffered `Some(None)`.
-    places: Vec<(usize, u64)>,
-    errors: Errors,
-}
-
-#[derive(Clone, Copy, Default)]
-struct Errors {
-    all: usize,
-    refusals: usize,
-}
-
-/// The places that keep both levels.
-enum Kept {
-    All,
-    Only(BTreeSet<Group>),
-    /// None, and these get [`Form::Excessive`].
-    Excessive(Group),
-}
-
-/// Places that are tried together.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Group {
-    At(usize),
-    Named(u64),
 }
 
 thread_local! {
-    static READING: RefCell<Option<Reading>> = const { RefCell::new(None) };
+    /// The refusals of the current reading. serde creates its errors without the decoder, so they belong to the thread.
+    static REFUSALS: Cell<usize> = const { Cell::new(0) };
+    /// The positions at which the current reading presents only `None`.
+    static INNER_FORMS: RefCell<BTreeSet<usize>> = const { RefCell::new(BTreeSet::new()) };
 }
-
-fn with_reading<T>(change: impl FnOnce(&mut Reading) -> T) -> Option<T> {
-    READING.try_with(|reading| reading.borrow_mut().as_mut().map(change)).ok().flatten()
-}
-
-const EXCESSIVE_LEVELS: u8 = 3;
-
-/// The groups that any message may have. A small one may have more, until its trials read [`TRIAL_BYTES`] in total.
-const TRIALS_MIN: usize = 16;
-const TRIAL_BYTES: usize = 16 << 20;
-
-const TOO_MANY: &str =
-    "too many different fields are `Some(None)` within `flatten`, `tag` or `untagged`: send fewer values at once";
 
 #[cfg(test)]
 mod tests {
-    use std::fmt::Debug;
+    use std::{collections::BTreeMap, fmt::Debug};
 
     use serde::{Deserialize, Deserializer, Serialize};
+    use serde_json::Value;
 
-    use crate::wire::codec::{Encoding, Payload, decode, encode_as};
+    use crate::wire::codec::{Encoding, Payload, ReceivedLists, ResponseLimits, decode, decode_response, encode_as};
 
-    fn double_option<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Option<String>>, D::Error> {
-        Option::deserialize(from).map(Some)
+    fn double_option<'de, T: Deserialize<'de>, D: Deserializer<'de>>(from: D) -> Result<Option<T>, D::Error> {
+        T::deserialize(from).map(Some)
     }
 
     #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -223,7 +203,9 @@ mod tests {
         for encoding in [Encoding::MessagePack, Encoding::Rows] {
             let mut message = Vec::new();
             encode_as(value, encoding, &mut message).expect("encodable");
-            assert_eq!(&decode::<T>(&*message).expect("decodable"), value);
+            let lists = &mut ReceivedLists::default();
+            let decoded = decode_response::<T>((&*message).into(), lists, ResponseLimits::DEFAULT);
+            assert_eq!(&decoded.expect("decodable"), value);
         }
     }
 
@@ -255,9 +237,9 @@ mod tests {
 
     #[test]
     fn one_message_can_have_both_forms() {
-        let steps = [Step::Limit { limit: Some(None) }, Step::Patch(clearing()), Step::Flag { flag: Some(()) }];
+        let (limit, forward) = (Step::Limit { limit: Some(None) }, Step::Forward { email: Some(None) });
+        let steps = [limit, forward, Step::Patch(clearing()), Step::Flag { flag: Some(()) }];
         check(&steps.iter().cloned().cycle().take(3000).collect::<Vec<_>>());
-        check(&vec![Step::Forward { email: Some(None) }, Step::Patch(clearing())]);
     }
 
     #[test]
@@ -272,6 +254,39 @@ mod tests {
         check(&update);
         check(&vec![update.clone(); 3000]);
         check(&(update, Step::Patch(clearing())));
+    }
+
+    #[test]
+    fn type_that_accepts_nil_keeps_its_levels() {
+        #[derive(Debug, PartialEq, Serialize, Deserialize)]
+        #[serde(untagged)]
+        enum Setting {
+            Text { label: String, value: Option<String> },
+            Json { key: String, value: Option<Value> },
+        }
+        #[derive(Debug, PartialEq, Serialize, Deserialize)]
+        #[serde(tag = "type")]
+        enum Change {
+            Extra {
+                #[serde(default, deserialize_with = "double_option")]
+                extra: Option<Option<Value>>,
+            },
+        }
+        check(&Setting::Json { key: "k".into(), value: Some(Value::Null) });
+        check(&Change::Extra { extra: Some(None) });
+        check(&(Change::Extra { extra: Some(None) }, Step::Patch(clearing())));
+    }
+
+    #[test]
+    fn message_may_clear_any_number_of_keys() {
+        #[derive(Debug, PartialEq, Serialize, Deserialize)]
+        #[serde(untagged)]
+        enum Update {
+            Texts(BTreeMap<String, String>),
+            Changes(BTreeMap<String, Option<Option<u8>>>),
+        }
+        let changes = (0..5000).map(|key| (format!("key {key}"), Some(None))).collect();
+        check(&(Update::Changes(changes), Step::Patch(clearing())));
     }
 
     #[test]
@@ -292,6 +307,14 @@ mod tests {
             },
             Touch {},
         }
+        #[derive(Debug, PartialEq, Serialize, Deserialize)]
+        #[serde(untagged)]
+        enum Upsert {
+            Create { name: String, email: Option<String> },
+            Update { email: Option<Option<String>>, owner: Id },
+            Touch {},
+        }
+        check(&Upsert::Update { email: Some(None), owner: Id::Name("Ada".into()) });
         check(&Save::Patch { email: Some(None), owner: Id::Name("Ada".into()) });
     }
 

@@ -90,7 +90,13 @@ fn everything() -> impl Strategy<Value = Everything> {
 }
 
 fn decoded<T: DeserializeOwned>(message: &[u8]) -> Result<T, DecodeError> {
-    read(Cursor::new(message, &[]), &mut ReceivedLists::default(), &ValueMemory::unlimited(), |decoder| decoder.typed())
+    read(
+        Cursor::new(message, &[]),
+        &mut ReceivedLists::default(),
+        &ValueMemory::unlimited(),
+        |decoder| decoder.typed(),
+        write_nothing,
+    )
 }
 
 /// Decodes a message from several buffers, split at `cuts`.
@@ -98,7 +104,13 @@ fn decoded_in_pieces<T: DeserializeOwned>(message: &[u8], cuts: &[usize]) -> Res
     let mut rest = Bytes::copy_from_slice(message);
     let mut pieces: Vec<Bytes> = cuts.iter().map(|cut| rest.split_to((*cut).min(rest.len()))).collect();
     pieces.push(rest);
-    read(Cursor::new(&[], &pieces), &mut ReceivedLists::default(), &ValueMemory::unlimited(), |decoder| decoder.typed())
+    read(
+        Cursor::new(&[], &pieces),
+        &mut ReceivedLists::default(),
+        &ValueMemory::unlimited(),
+        |decoder| decoder.typed(),
+        write_nothing,
+    )
 }
 
 fn check_round_trip<T: Serialize + DeserializeOwned + PartialEq + Debug>(
@@ -443,9 +455,13 @@ fn visitor_that_asks_for_a_string_can_borrow_it() {
     }
 
     let (mut lists, memory) = (ReceivedLists::default(), ValueMemory::unlimited());
-    let text = read(Cursor::new(b"\xa3abc", &[]), &mut lists, &memory, |decoder| {
-        de::Deserializer::deserialize_string(decoder, Borrowing).map(str::to_owned)
-    });
+    let text = read(
+        Cursor::new(b"\xa3abc", &[]),
+        &mut lists,
+        &memory,
+        |decoder| de::Deserializer::deserialize_string(decoder, Borrowing).map(str::to_owned),
+        write_nothing,
+    );
     assert_eq!(text.expect("the message is in one buffer"), "abc");
 }
 
@@ -456,7 +472,8 @@ fn memory_of_the_items_that_a_struct_visitor_takes_is_counted() {
     let fits_in = |bytes_max: usize| {
         let (resize, mut lists) = (|bytes| bytes <= bytes_max, ReceivedLists::default());
         let memory = ValueMemory::new(&resize);
-        read(Cursor::new(&message, &[]), &mut lists, &memory, |decoder| decoder.typed::<Lenient<true>>()).is_ok()
+        read(Cursor::new(&message, &[]), &mut lists, &memory, |decoder| decoder.typed::<Lenient<true>>(), write_nothing)
+            .is_ok()
     };
     let bytes = ITEMS * size_of::<Option<[u64; 32]>>();
     assert!(fits_in(3 * bytes));
