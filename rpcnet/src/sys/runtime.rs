@@ -33,8 +33,8 @@ pub(crate) fn is_elsewhere(runtime: &Runtime) -> bool {
 }
 
 thread_local! {
-    /// When the runtime of this thread last read its sockets for [`catch_up`].
-    static CAUGHT_UP_AT: Cell<Option<Instant>> = const { Cell::new(None) };
+    /// The runtime that has last read its sockets for [`catch_up`] on this thread, and when.
+    static CAUGHT_UP: Cell<Option<(Id, Instant)>> = const { Cell::new(None) };
 }
 
 /// The runtime on which a client's connections run, if it has one thread.
@@ -60,7 +60,7 @@ impl ClientRuntime {
         self.0.is_some_and(|id| {
             tokio::task::try_id().is_none()
                 && Handle::try_current().is_ok_and(|runtime| runtime.id() == id)
-                && CAUGHT_UP_AT.get().is_none_or(|at| at.elapsed() >= PAUSE_MIN)
+                && CAUGHT_UP.get().is_none_or(|(runtime, at)| runtime != id || at.elapsed() >= PAUSE_MIN)
         })
     }
 }
@@ -70,7 +70,7 @@ impl ClientRuntime {
 pub(crate) async fn catch_up() {
     yield_now().await;
     yield_now().await;
-    CAUGHT_UP_AT.set(Some(Instant::now()));
+    CAUGHT_UP.set(Handle::try_current().ok().map(|runtime| (runtime.id(), Instant::now())));
 }
 
 /// Lets another worker run the task that the current one has just woken.

@@ -241,6 +241,10 @@ fn first_call_of_a_paused_runtime_reaches_a_restarted_server() -> Result<(), Box
     servers.block_on(server.shutdown(std::time::Duration::from_millis(100)));
     drop(server);
     let _successor = start(addr)?;
+    // A call on another runtime of this thread reads only the sockets of that runtime.
+    let other = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let others = other.block_on(rpcnet::Client::connect(addr, rpcnet::ClientConfig::development().build()?))?;
+    other.block_on(others.call("echo", "between"))?;
     assert_eq!(caller.block_on(client.call("echo", "after"))?, "after");
     Ok(())
 }
