@@ -68,9 +68,10 @@ use crate::{
 /// method's error, if that type can decode it. Otherwise, `not_found` and `unavailable` become `NoWorker`, and `denied`
 /// becomes `PermissionDenied`.
 ///
-/// The function runs again each time that a stream resumes. If it then returns an error, the stream keeps its channel,
-/// and waits there for a worker. Otherwise, a stream that finds no worker for 3 s while the director has other workers
-/// ends, so that the caller resumes it elsewhere.
+/// The function runs again for each attempt to resume a stream. If it then returns an error, the stream keeps its
+/// channel, and waits there for a worker. Otherwise, a stream that finds no worker for 3 s while the director has other
+/// workers ends, so that the caller resumes it elsewhere. That is a new call, which the function or an interceptor may
+/// refuse.
 ///
 /// # Failures at a director
 ///
