@@ -32,8 +32,30 @@ pub(super) struct Conversions {
 enum Floats {
     #[default]
     None,
+    /// The numbers whose text a float keeps.
+    Written,
+    /// The numbers whose value a float keeps, such as `19.90`.
     Exact,
     All,
+}
+
+impl Floats {
+    fn include(self, text: &str) -> bool {
+        match self {
+            Self::None => false,
+            Self::Written => Number::written_as(text).is_some(),
+            Self::Exact => Number::exact(text).is_some(),
+            Self::All => true,
+        }
+    }
+
+    fn wider(self) -> Self {
+        match self {
+            Self::None => Self::Written,
+            Self::Written => Self::Exact,
+            Self::Exact | Self::All => Self::All,
+        }
+    }
 }
 
 impl Conversions {
@@ -62,8 +84,7 @@ impl Conversions {
         }
         // The gateway's values would accept the map as an object.
         let floats = if visitor.contains("rpcnet_schema::") { Floats::All } else { self.floats };
-        let is_converted = floats == Floats::All || (floats == Floats::Exact && Number::exact(text).is_some());
-        let float = text.parse().ok().filter(|float: &f64| is_converted && float.is_finite());
+        let float = text.parse().ok().filter(|float: &f64| float.is_finite() && floats.include(text));
         self.has_passed_map.set(self.has_passed_map.get() || float.is_none());
         float
     }
@@ -79,7 +100,7 @@ impl Conversions {
         }
         let has_new_keys = next.keys.len() > self.keys.len();
         if self.has_passed_map.get() && (refusals.has_map_for_float || (has_failed && !has_new_keys)) {
-            next.floats = if self.floats == Floats::None { Floats::Exact } else { Floats::All };
+            next.floats = self.floats.wider();
         }
         (has_new_keys || next.floats != self.floats).then_some(next)
     }
@@ -96,7 +117,7 @@ const BYTES_PER_SCOPE: usize = 3 << 20;
 const READINGS_PER_SCOPE_MIN: usize = 2;
 const READINGS_PER_SCOPE_MAX: usize = 12;
 /// One for all keys, and one for each step of [`Floats`].
-const LAST_READINGS: usize = 3;
+const LAST_READINGS: usize = 4;
 
 /// Calls `read` until the type refuses nothing that can be converted.
 ///
