@@ -10,7 +10,7 @@
 use std::{
     cell::{Cell, RefCell},
     collections::BTreeSet,
-    hash::{DefaultHasher, Hash, Hasher},
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
 };
 
 use serde::de::Visitor;
@@ -58,9 +58,9 @@ pub(super) fn choose_forms(
     }
 }
 
-/// What a reading has made of the `Some(None)` of a message.
+/// Describes how well a reading has kept the `Some(None)` of a message.
 struct Outcome {
-    /// The paths at which its result has one.
+    /// The paths at which its result has `Some(None)`.
     paths: BTreeSet<u64>,
     refusals: usize,
 }
@@ -89,6 +89,7 @@ struct Place {
 /// Returns the places of a message, up to its first invalid part.
 fn places(message: &[u8], lists: &ReceivedLists) -> Vec<Place> {
     let (mut tokens, mut places) = (Tokens(message), Vec::new());
+    let hasher = BuildHasherDefault::<DefaultHasher>::default();
     // Each open container has its path, its keys, and the indices of its remaining values.
     let mut open = vec![(0, Keys::Indices, 0..1)];
     while let Some((parent, keys, indices)) = open.last_mut() {
@@ -102,7 +103,7 @@ fn places(message: &[u8], lists: &ReceivedLists) -> Vec<Place> {
             Keys::InList(names) => names.value(),
         };
         let (Ok(key), Ok(token)) = (key, tokens.token()) else { break };
-        let path = || hash((*parent, key, key.is_empty().then_some(index)));
+        let path = || hasher.hash_one((*parent, key, key.is_empty().then_some(index)));
         let container = match token {
             Token::Array(length) => (path(), Keys::Indices, 0..length),
             Token::Map(length) => (path(), Keys::InMessage, 0..length),
@@ -129,12 +130,6 @@ enum Keys<'a> {
     Indices,
     InMessage,
     InList(Tokens<'a>),
-}
-
-fn hash(value: impl Hash) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    value.hash(&mut hasher);
-    hasher.finish()
 }
 
 /// Records that the reason for an error is `None` or `Some`.
