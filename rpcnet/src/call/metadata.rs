@@ -297,9 +297,14 @@ impl Metadata {
         if self.is_empty() {
             return later;
         }
-        let earlier = self.entries().iter().filter(|entry| later.find(&entry.name).is_none());
-        let mut entries: Vec<_> = earlier.chain(later.entries()).cloned().collect();
-        entries.sort_by(|one, other| one.name.cmp(&other.name));
+        let (mut entries, mut earlier) = (Vec::new(), self.entries().iter().peekable());
+        for entry in later.entries() {
+            while let Some(before) = earlier.next_if(|before| before.name <= entry.name) {
+                entries.extend((before.name != entry.name).then(|| before.clone()));
+            }
+            entries.push(entry.clone());
+        }
+        entries.extend(earlier.cloned());
         Self { entries: Some(Arc::new(entries)) }
     }
 
@@ -480,6 +485,14 @@ mod tests {
             metadata.insert(*name, Bytes::copy_from_slice(value.as_bytes())).expect("fits");
         }
         metadata
+    }
+
+    #[test]
+    fn merged_entries_stay_sorted() {
+        let earlier = metadata(&[("b", "1"), ("c", "1"), ("e", "1"), ("g", "1")]);
+        let merged = earlier.merged(metadata(&[("a", "2"), ("c", "2"), ("d", "2"), ("f", "2")]));
+        let entries: Vec<_> = merged.iter().map(|(name, value)| format!("{name}{}", value.escape_ascii())).collect();
+        assert_eq!(entries, ["a2", "b1", "c2", "d2", "e1", "f2", "g1"]);
     }
 
     #[test]

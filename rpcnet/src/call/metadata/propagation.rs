@@ -1,6 +1,6 @@
 //! Decides which entries of a request's metadata travel beyond its server.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 
@@ -100,10 +100,10 @@ fn is_reserved(name: &str) -> bool {
 
 #[cold]
 fn log_dropped(name: &str) {
-    static LOGGED: Mutex<BTreeSet<Box<str>>> = Mutex::new(BTreeSet::new());
+    static LOGGED: Mutex<Vec<String>> = Mutex::new(Vec::new());
     let mut logged = LOGGED.lock();
-    if logged.len() < LOGGED_NAMES_MAX && !logged.contains(name) {
-        logged.insert(name.into());
+    if logged.len() < LOGGED_NAMES_MAX && logged.iter().all(|known| known != name) {
+        logged.push(name.to_owned());
         drop(logged);
         let advice = match is_reserved(name) {
             true => "a director passes its callers' users to workers that have `trusted_directors`".to_owned(),

@@ -38,7 +38,7 @@ pub(super) fn choose_forms(
 ) -> Result<(), DecodeError> {
     let sent = places(message, lists);
     let mut read = |has_inner_form: &dyn Fn(&Place) -> bool| {
-        let inner = sent.iter().filter(|place| has_inner_form(place)).map(|place| place.position);
+        let inner = sent.iter().rev().filter(|place| has_inner_form(place)).map(|place| place.position);
         let outer = INNER_FORMS.replace(inner.collect());
         forget_refusals();
         let result = read(target);
@@ -69,7 +69,10 @@ impl Outcome {
     fn of(target: &dyn Target) -> Self {
         let (refusals, mut message) = (REFUSALS.get(), Vec::new());
         let kept = if target.write(&mut message) { places(&message, &ReceivedLists::default()) } else { Vec::new() };
-        Self { paths: kept.iter().map(|place| place.path).collect(), refusals }
+        // `collect` would add the code of a sort to the download of a page.
+        let mut paths = BTreeSet::new();
+        paths.extend(kept.iter().map(|place| place.path));
+        Self { paths, refusals }
     }
 
     /// The refusals decide for a type that does not write `Some(None)`.
@@ -149,15 +152,15 @@ impl<'de> Decoder<'de> {
     }
 
     fn has_inner_form(&self) -> bool {
-        INNER_FORMS.with_borrow(|positions| positions.contains(&self.cursor.bytes_left()))
+        INNER_FORMS.with_borrow(|positions| positions.binary_search(&self.cursor.bytes_left()).is_ok())
     }
 }
 
 thread_local! {
     /// The refusals of the current reading. serde creates its errors without the decoder, so they belong to the thread.
     static REFUSALS: Cell<usize> = const { Cell::new(0) };
-    /// The positions at which the current reading presents only `None`.
-    static INNER_FORMS: RefCell<BTreeSet<usize>> = const { RefCell::new(BTreeSet::new()) };
+    /// The positions at which the current reading presents only `None`, in ascending order.
+    static INNER_FORMS: RefCell<Vec<usize>> = const { RefCell::new(Vec::new()) };
 }
 
 #[cfg(test)]
