@@ -199,7 +199,7 @@ export class Connector {
     this.started++;
     // The oldest attempt stays, because the link may have become slow.
     if (this.#attempts.size === Limit.attempts) this.#discard([...this.#attempts.keys()][1]);
-    const connection: Connection = new Connection(this.#settings, this.started, () => this.#update(connection));
+    const connection = new Connection(this.#settings, this.#calls, this.started, () => this.#update(connection));
     this.#connections.add(connection);
     this.#attempts.set(connection, now);
     this.#schedule();
@@ -293,8 +293,7 @@ export class Connector {
     this.#calls.user = user;
     if (user) this.#calls.assign(user);
     for (const connection of this.#connections) {
-      const previous = connection.caller?.peer.login?.user;
-      if (previous && previous !== user) connection.close(withExecuted(USER_CHANGED, "maybe"));
+      if (connection.hasFormerUser) connection.close(withExecuted(USER_CHANGED, "maybe"));
     }
   }
 

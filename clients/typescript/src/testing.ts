@@ -98,6 +98,7 @@ class MemorySocket implements MuxEvents, ServedConnection {
   // The peer is this runtime, and the link cannot fail: there are no violations, probes or draining to handle.
   readonly check = (error: unknown) => error as RpcError;
   readonly isAllowed = () => true; // The test stands for every caller.
+  readonly hasFormerUser = false;
   update(): void {}
   onStreamData(): void {}
   onRoundTrip(): void {}

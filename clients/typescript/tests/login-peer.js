@@ -1,10 +1,10 @@
 // A server with a login, which a test controls from the same process.
 
-import { EventEmitter, once } from "node:events";
+import { EventEmitter, on, once } from "node:events";
 
 import { WebSocketServer } from "ws";
 
-import { CONTROL, frame, hello, LANE, PARAMETERS, Peer, response, STREAMING } from "./scripted-peer.js";
+import { CONTROL, DUPLEX, frame, hello, LANE, PARAMETERS, Peer, response, STREAMING } from "./scripted-peer.js";
 import { utf8 } from "./support.js";
 
 /** The cookies that name no user. */
@@ -15,6 +15,9 @@ const LOGIN_FEATURE = 1 << 6;
 const FIX_STRING = 0xa0;
 const [HAS_FIELDS, METADATA] = [1, 1];
 const STREAM_ID_STEP = 4;
+const StreamKind = { control: 1, lane: 2 };
+const CALLER_CONTROL = 1;
+export const CALLER_LANE = 5;
 
 const sized = (bytes) => [bytes.length, 0, ...bytes];
 const packed = (text) => [FIX_STRING + text.length, ...utf8(text)];
@@ -31,8 +34,15 @@ class LoginPeer extends Peer {
   greet() {
     if (this.cookie === NO_LOGIN) return this.stream(CONTROL, hello(1));
     const user = [REFUSED, GUEST].includes(this.cookie) ? "" : this.cookie;
-    this.stream(CONTROL, hello(1, LOGIN_FEATURE));
+    this.stream(CONTROL, hello(1, LOGIN_FEATURE | DUPLEX));
     this.stream(CONTROL, frame(Frame.login, [Number(this.cookie === REFUSED), ...sized(utf8(user))]));
+  }
+
+  /** Greets the serving half of the client, and waits for its hello. */
+  async startCalling() {
+    this.stream(CALLER_CONTROL, [StreamKind.control, ...hello(1, DUPLEX)]);
+    for await (const [record] of on(this.socket, "message")) if (record.includes("rpcn")) break;
+    this.stream(CALLER_LANE, [StreamKind.lane]);
   }
 
   /** Responds to the unary call with the cookie. */

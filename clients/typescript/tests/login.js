@@ -5,9 +5,10 @@ import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 
-import { codec, createClient, Method } from "rpcnet";
+import { codec, createClient, Method, route } from "rpcnet";
 
-import { DOWN, entry, GUEST, LoginServer, NO_ANSWER, NO_LOGIN, REFUSED, Status } from "./login-peer.js";
+import { CALLER_LANE, DOWN, entry, GUEST, LoginServer, NO_ANSWER, NO_LOGIN, REFUSED, Status } from "./login-peer.js";
+import { CONTROL, GO_AWAY, request } from "./scripted-peer.js";
 import { closeLater, equal, event, fails, reaches } from "./support.js";
 
 const { string } = codec;
@@ -18,6 +19,8 @@ const IDEMPOTENT = method({ idempotent: true });
 const UPLOAD = method({ requests: string });
 const FEED = method({ streamsResponses: true });
 const RESUMABLE = method({ streamsResponses: true, resume: (args) => args });
+
+const CLOSE = [0x1d, 0, 0];
 
 const me = (client, options) => client.call(PLAIN, "protected", options);
 const item = async (stream) => (await stream.next()).value;
@@ -144,6 +147,41 @@ export async function a_new_user_closes_the_previous_users_connection() {
   server.cookie = "bob";
   await client.reconnect();
   await fails(stream.next(), "unauthenticated");
+}
+
+/** Returns the server's end of a connection of `ada`, which has pushed once, and the client's user at each push. */
+async function startPushes(onLaterPush) {
+  const users = [];
+  const push = route(method({ id: 0n, args: codec.opaque }), () => {
+    if (users.push(client.user) > 1) onLaterPush?.();
+    return "";
+  });
+  const { server, client } = await start("ada", { services: [[push]] });
+  const [peer] = server.peers;
+  await peer.startCalling();
+  peer.stream(CALLER_LANE, request(0));
+  while (users.length === 0) await once(peer.socket, "message");
+  return { server, client, peer, users };
+}
+
+export async function a_draining_connection_gets_no_push_after_reconnect() {
+  const { server, client, peer, users } = await startPushes();
+  server.cookie = NO_ANSWER;
+  peer.stream(CONTROL, GO_AWAY);
+  await once(server, "peer");
+  client.reconnect();
+  peer.stream(CALLER_LANE, request(1));
+  await once(peer.socket, "message");
+  equal(users, ["ada"]);
+}
+
+export async function the_pushes_left_in_an_ended_connection_do_not_run_after_reconnect() {
+  const reconnected = event();
+  const { server, client, peer, users } = await startPushes(() => reconnected.resolve(client.reconnect()));
+  server.cookie = "bob";
+  peer.stream(CALLER_LANE, [...request(1), ...request(2)], false, CLOSE);
+  await reconnected;
+  equal([client.user, users], ["bob", ["ada", "ada"]]);
 }
 
 export async function a_waiting_call_keeps_its_owner() {

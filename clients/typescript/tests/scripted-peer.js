@@ -8,7 +8,7 @@ const hex = (text) => [...Buffer.from(text.replaceAll(" ", ""), "hex")];
 const varint = (value) => [0x80 | (value >> 24), (value >> 16) & 255, (value >> 8) & 255, value & 255];
 export const frame = (type, payload = []) => [type, payload.length & 255, payload.length >> 8, 0, ...payload];
 export const [CONTROL, LANE, STREAMING] = [0, 4, 8];
-const DUPLEX = 16;
+export const DUPLEX = 16;
 export const PARAMETERS = [
   ...hex("ff5153300d0a0d0a 24"),
   ...[4, 5, 6, 7, 8, 9].flatMap((id) => [id, 4, ...varint(1 << 20)]),
@@ -18,7 +18,7 @@ export const hello = (version, features = 0) =>
 export const response = (status, message = [], id = 0) => frame(0x91, [id, 0, 0, 0, status, 0, ...message]);
 const forwarded = (status, flags) => frame(0x91, [0, 0, 0, 0, status, 1, 4, 0, 0x0a, 1, 0, flags]);
 const ECHO = response(0, hex("c4 01 07"));
-const GO_AWAY = frame(0x84, [0, 0, 0, 0]);
+export const GO_AWAY = frame(0x84, [0, 0, 0, 0]);
 const STARTED = frame(0x93, [0]);
 const PING = Buffer.from(hex("f48c67529ef8c7bd"));
 const PONG = hex("f48c67529ef8c7be");
@@ -45,7 +45,7 @@ const VIOLATIONS = {
     peer.stream(3, [4, ...frame(0x92, [LANE, ...Array(7).fill(0)]), ...response(0), ...frame(0xa0, [1])], true),
 };
 
-const request = (id, fields = [0]) => frame(0x90, [id & 255, id >> 8, ...Array(14).fill(0), ...fields, 0x80]);
+export const request = (id, fields = [0]) => frame(0x90, [id & 255, id >> 8, ...Array(14).fill(0), ...fields, 0x80]);
 
 /** Returns a script that greets the client's serving half, and then opens a stream with this data. */
 const calling = (data, isLast) => (peer) => {
@@ -171,10 +171,12 @@ export class Peer {
     this.socket.send(Uint8Array.from(bytes));
   }
 
-  stream(id, data, isLast = false) {
+  /** Sends data on a stream. The same record ends with the QMux frames `after`. */
+  stream(id, data, isLast = false, after = []) {
     const offset = this.#offsets.get(id) ?? 0;
     this.#offsets.set(id, offset + data.length);
-    this.send([0x0e + Number(isLast), ...varint(id), ...varint(offset), ...varint(data.length), ...data]);
+    const head = [0x0e + Number(isLast), ...varint(id), ...varint(offset), ...varint(data.length)];
+    this.send([...head, ...data, ...after]);
   }
 }
 

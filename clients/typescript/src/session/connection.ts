@@ -57,6 +57,7 @@ export class Connection implements MuxEvents, SocketEvents {
    */
   constructor(
     readonly settings: Settings,
+    readonly calls: { user?: string },
     readonly number: number, // Counts the client's attempts to connect, from 1.
     onChange: () => void,
   ) {
@@ -86,6 +87,12 @@ export class Connection implements MuxEvents, SocketEvents {
   /** Whether the connection gets no more calls. */
   get isOver(): boolean {
     return this.mux.error !== undefined || this.caller?.isDraining === true;
+  }
+
+  /** Whether the connection has a user who is no longer the client's. Its pushes must not reach the next one. */
+  get hasFormerUser(): boolean {
+    const user = this.caller?.peer.login?.user;
+    return !!user && user !== this.calls.user;
   }
 
   /** Whether a call may be a callback. A page cannot tell which handler makes a call, so any handler counts. */

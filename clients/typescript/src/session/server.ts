@@ -43,7 +43,10 @@ const AT_LIMIT = `the fixed limit of ${Max.calls} running handlers is reached`;
 const NOT_ALLOWED = "`allow` must list the host of the wss:// URL that the client connects to: add it to the trait";
 
 /** The parts of a connection that its serving half uses. */
-export type ServedConnection = Pick<Connection, "mux" | "settings" | "check" | "update" | "isAllowed">;
+export type ServedConnection = Pick<
+  Connection,
+  "mux" | "settings" | "check" | "update" | "isAllowed" | "hasFormerUser"
+>;
 
 export class Server {
   isDone = false; // Whether the peer makes no more calls, and has all responses.
@@ -162,7 +165,7 @@ export class Server {
     const { routes, maxMessageSize, onHandlerError } = this.#connection.settings;
     const shape = stream ? "streaming" : "unary";
     const route = routes?.get(call.methodId);
-    if (this.#isRefusing) return call.reply(Refused.draining);
+    if (this.#isRefusing || this.#connection.hasFormerUser) return call.reply(Refused.draining);
     if (call.isUnsupported || !route) return call.reply(route ? Refused.field : Refused.unknown);
     if (message.length > maxMessageSize) return call.reply(Refused.size);
     if (call.hasReplied || this.#running[shape] >= Max.calls) return call.reply(Refused.overloaded, AT_LIMIT);
