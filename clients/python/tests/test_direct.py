@@ -1,5 +1,6 @@
 """Blocking calls whose caller uses the socket itself."""
 
+import gc
 import select
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -46,7 +47,7 @@ def test_threads_and_the_loop_take_turns_at_the_socket(client, monkeypatch, wait
 
 @needs_poll
 @pytest.mark.parametrize("step", ["send", "resolve"])
-def test_client_works_after_an_interruption_inside_the_protocol(client, monkeypatch, step):
+def test_client_works_after_an_interruption_inside_the_protocol(client, monkeypatch, caplog, step):
     original = getattr(Lane, step)
 
     def interrupted(*arguments):
@@ -60,3 +61,5 @@ def test_client_works_after_an_interruption_inside_the_protocol(client, monkeypa
         for _ in range(100):
             client.echo(b"a")
     assert [client.echo(b"b"), client.echo(b"c")] == [b"b", b"c"]
+    gc.collect()
+    assert "never retrieved" not in caplog.text

@@ -87,3 +87,5 @@ class Lane:
         for request in self._requests.values():
             if not request.outcome.done() and (error := error_of(request)):
                 request.outcome.set_exception(error)
+                # Otherwise asyncio logs the error if a signal has interrupted `send`, whose caller has no future.
+                request.outcome.exception()
