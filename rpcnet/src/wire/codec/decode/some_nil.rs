@@ -62,22 +62,29 @@ pub(super) fn choose_forms(
 struct Outcome {
     /// The paths at which its result has `Some(None)`.
     paths: BTreeSet<u64>,
+    /// The size of the encoded result, or `None` if it cannot be encoded.
+    bytes: Option<usize>,
     refusals: usize,
 }
 
 impl Outcome {
     fn of(target: &dyn Target) -> Self {
         let (refusals, mut message) = (REFUSALS.get(), Vec::new());
-        let kept = if target.write(&mut message) { places(&message, &ReceivedLists::default()) } else { Vec::new() };
+        let bytes = target.write(&mut message).then_some(message.len());
+        let kept = places(&message[..bytes.unwrap_or(0)], &ReceivedLists::default());
         // `collect` would add the code of a sort to the download of a page.
         let mut paths = BTreeSet::new();
         paths.extend(kept.iter().map(|place| place.path));
-        Self { paths, refusals }
+        Self { paths, bytes, refusals }
     }
 
-    /// The refusals decide for a type that does not write `Some(None)`.
+    /// The refusals decide for a type that does not write `Some(None)`, unless the encodings show no effect of them.
     fn is_better_than(&self, other: &Self) -> bool {
-        self.paths.len().cmp(&other.paths.len()).then(other.refusals.cmp(&self.refusals)).is_gt()
+        if self.paths.len() != other.paths.len() {
+            return self.paths.len() > other.paths.len();
+        }
+        let look_equal = self.bytes == other.bytes && self.bytes != Some(0);
+        !look_equal && self.refusals < other.refusals
     }
 }
 
@@ -93,6 +100,8 @@ struct Place {
 fn places(message: &[u8], lists: &ReceivedLists) -> Vec<Place> {
     let (mut tokens, mut places) = (Tokens(message), Vec::new());
     let hasher = BuildHasherDefault::<DefaultHasher>::default();
+    // The hash of the key that is being read, if that is no text.
+    let mut key_content = None;
     // Each open container has its path, its keys, and the indices of its remaining values.
     let mut open = vec![(0, Keys::Indices, 0..1)];
     while let Some((parent, keys, indices)) = open.last_mut() {
@@ -100,13 +109,27 @@ fn places(message: &[u8], lists: &ReceivedLists) -> Vec<Place> {
             open.pop();
             continue;
         };
-        let key = match keys {
-            Keys::Indices => Ok(&[][..]),
-            Keys::InMessage => tokens.value(),
-            Keys::InList(names) => names.value(),
+        let name = match keys {
+            Keys::Indices => None,
+            Keys::InList(names) => take_text(names),
+            Keys::InMessage => {
+                let name = take_text(&mut tokens);
+                if name.is_none() {
+                    let entry = (*parent, Keys::Entry, 0..2);
+                    open.push(entry);
+                    continue;
+                }
+                name
+            }
+            Keys::Entry => {
+                *parent ^= key_content.unwrap_or(0);
+                key_content = (index == 0).then_some(0);
+                None
+            }
         };
-        let (Ok(key), Ok(token)) = (key, tokens.token()) else { break };
-        let path = || hasher.hash_one((*parent, key, key.is_empty().then_some(index)));
+        let Ok(token) = tokens.token() else { break };
+        let hash = |parent: u64, bytes: Option<&[u8]>| hasher.hash_one((parent, bytes.ok_or(index)));
+        let path = || hash(*parent, name);
         let container = match token {
             Token::Array(length) => (path(), Keys::Indices, 0..length),
             Token::Map(length) => (path(), Keys::InMessage, 0..length),
@@ -114,13 +137,14 @@ fn places(message: &[u8], lists: &ReceivedLists) -> Vec<Place> {
                 let Some(row) = lists.row(number) else { break };
                 (path(), Keys::InList(Tokens(row.names())), 0..row.len())
             }
-            _ => {
+            Token::Text(bytes) | Token::Binary(bytes) | Token::Scalar(bytes) => {
+                key_content = key_content.map(|content| content ^ hash(path(), Some(bytes)));
                 let is_place = token == Token::Scalar(&SOME_NIL);
                 places.extend(is_place.then(|| Place { position: tokens.0.len() + 1, path: path() }));
                 continue;
             }
         };
-        if open.len() > usize::from(*DEPTH.end()) {
+        if open.len() > 2 * usize::from(*DEPTH.end()) {
             break;
         }
         open.push(container);
@@ -133,6 +157,17 @@ enum Keys<'a> {
     Indices,
     InMessage,
     InList(Tokens<'a>),
+    /// One entry of a map, with its key at index 0 and its value at index 1. Unlike a text, that key can contain rows
+    /// and `Some(None)`.
+    Entry,
+}
+
+/// Reads the next value if it is a text.
+fn take_text<'a>(tokens: &mut Tokens<'a>) -> Option<&'a [u8]> {
+    let mut rest = *tokens;
+    let Ok(Token::Text(text)) = rest.token() else { return None };
+    *tokens = rest;
+    Some(text)
 }
 
 /// Records that the reason for an error is `None` or `Some`.
@@ -165,7 +200,10 @@ thread_local! {
 
 #[cfg(test)]
 mod tests {
-    use std::{collections::BTreeMap, fmt::Debug};
+    use std::{
+        collections::{BTreeMap, HashMap},
+        fmt::Debug,
+    };
 
     use serde::{Deserialize, Deserializer, Serialize};
     use serde_json::Value;
@@ -176,14 +214,14 @@ mod tests {
         T::deserialize(from).map(Some)
     }
 
-    #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+    #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
     struct Patch {
         name: String,
         #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "double_option")]
         email: Option<Option<String>>,
     }
 
-    #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+    #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
     #[serde(tag = "type")]
     enum Step {
         Patch(Patch),
@@ -238,6 +276,51 @@ mod tests {
         let (limit, forward) = (Step::Limit { limit: Some(None) }, Step::Forward { email: Some(None) });
         let steps = [limit, forward, Step::Patch(clearing()), Step::Flag { flag: Some(()) }];
         check(&steps.iter().cloned().cycle().take(3000).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn keys_of_a_map_can_be_any_values() {
+        #[derive(Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+        struct Cell {
+            row: usize,
+            column: usize,
+        }
+        let steps = [Step::Patch(clearing()), Step::Limit { limit: Some(None) }];
+        let cells = |forms: usize| -> HashMap<_, _> {
+            (0..40).map(|at| (Cell { row: at / 8, column: at % 8 }, steps[at % forms].clone())).collect()
+        };
+        check(&cells(1));
+        check(&cells(2));
+        check(&(cells(1), steps.clone()));
+        check(&(0..40).map(|at| (at, steps[at % 2].clone())).collect::<HashMap<_, _>>());
+        check(&BTreeMap::from(steps.map(|step| (step, 1))));
+    }
+
+    #[test]
+    fn harmless_refusal_does_not_count_in_a_result_that_cannot_be_encoded_whole() {
+        #[derive(Debug, PartialEq, Serialize, Deserialize)]
+        #[serde(untagged)]
+        enum Save {
+            Create {
+                name: String,
+                email: Option<String>,
+            },
+            Update {
+                #[serde(skip_serializing)]
+                email: Option<Option<String>>,
+            },
+        }
+        #[derive(Debug, PartialEq, Serialize, Deserialize)]
+        struct Extra {
+            #[serde(deserialize_with = "double_option")]
+            extra: Option<Option<Value>>,
+        }
+        let cleared = BTreeMap::from(["email", "extra"].map(|name| (name.to_owned(), Some(None::<u8>))));
+        let (mut one, mut two) = (Vec::new(), Vec::new());
+        encode_as(&cleared, Encoding::MessagePack, &mut one).expect("encodable");
+        encode_as(&(cleared.clone(), cleared), Encoding::MessagePack, &mut two).expect("encodable");
+        assert_eq!(decode::<Save>(&*one).expect("decodable"), Save::Update { email: Some(None) });
+        assert_eq!(decode::<(Extra, Save)>(&*two).expect("decodable").1, Save::Update { email: Some(None) });
     }
 
     #[test]
