@@ -11,6 +11,7 @@ use std::{
 };
 
 use rpcnet::{HandlerError, prelude::*};
+use rust_decimal::Decimal;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -34,8 +35,35 @@ enum Amount {
     Other(Value),
 }
 
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "type")]
+enum Order {
+    Item {
+        weight: f64,
+        #[serde(flatten)]
+        price: Option<Price>,
+    },
+    Report {
+        scale: f64,
+        years: Table<u32>,
+        codes: Table<String>,
+    },
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct Price {
+    #[schemars(with = "f64")]
+    amount: Decimal,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct Table<K: Ord> {
+    by: BTreeMap<K, u32>,
+}
+
 #[rpcnet::service]
 trait Mirror {
+    async fn order(&self, order: Order) -> Order;
     async fn value(&self, value: Value) -> Value;
     async fn shape(&self, shape: Shape) -> Shape;
     async fn is_real(&self, amount: Amount) -> bool;
@@ -46,6 +74,10 @@ trait Mirror {
 struct Handler;
 
 impl Mirror for Handler {
+    async fn order(&self, order: Order) -> Order {
+        order
+    }
+
     async fn value(&self, value: Value) -> Value {
         value
     }
@@ -100,6 +132,7 @@ async fn main() -> Outcome {
     numbers_are_sent_as_numbers(&client, &mirror).await?;
     maps_with_a_text_are_read_as_numbers(&client).await?;
     the_gateway_reads_floats(gateway.local_addr()).await?;
+    floats_change_no_other_field(gateway.local_addr()).await?;
     if has_features {
         precise_numbers_keep_their_digits(&mirror, gateway.local_addr()).await?;
     }
@@ -177,6 +210,19 @@ async fn the_gateway_reads_floats(gateway: SocketAddr) -> Outcome {
     }
     assert_eq!(request(gateway, "POST /Mirror.is_real", r#"{"amount":1.50}"#).await?, "true");
     assert_eq!(request(gateway, "POST /Mirror.scaled", r#"{"factor":0.5,"data":"aGk="}"#).await?, "[0.5,[104,105]]");
+    Ok(())
+}
+
+async fn floats_change_no_other_field(gateway: SocketAddr) -> Outcome {
+    let order = async |order| request(gateway, "POST /Mirror.order", &format!(r#"{{"order":{order}}}"#)).await;
+    for weight in ["2", "1.5", "1.50"] {
+        let item = order(format!(r#"{{"type":"Item","weight":{weight},"amount":19.90}}"#)).await?;
+        assert!(item.contains(r#""amount":"19.9""#), "{item}");
+    }
+    // A large text gets few readings.
+    let (tables, padding) = (r#""years":{"by":{"2024":1}},"codes":{"by":{"404":2}}"#, " ".repeat(2 << 20));
+    let report = order(format!(r#"{{"type":"Report","scale":1.50,{tables}{padding}}}"#)).await?;
+    assert_eq!(report, format!(r#"{{"type":"Report","scale":1.5,{tables}}}"#));
     Ok(())
 }
 

@@ -112,12 +112,12 @@ pub(super) fn is_number<A>() -> bool {
     type_name::<A>() == "serde_json::number::NumberDeserializer"
 }
 
+/// The scopes before [`Scope::All`], after which no key is left.
+const NARROW_SCOPES: [Scope; 3] = [Scope::Object, Scope::Field, Scope::Depth];
 /// The bytes that the readings with one [`Scope`] may have in total, which limits the work for a large text.
 const BYTES_PER_SCOPE: usize = 3 << 20;
 const READINGS_PER_SCOPE_MIN: usize = 2;
 const READINGS_PER_SCOPE_MAX: usize = 12;
-/// One for all keys, and one for each step of [`Floats`].
-const LAST_READINGS: usize = 4;
 
 /// Calls `read` until the type refuses nothing that can be converted.
 ///
@@ -129,9 +129,8 @@ pub(super) fn read_until_accepted(
     read: &mut dyn FnMut(&Conversions) -> Result<(), Error>,
 ) -> Result<(), Error> {
     let per_scope = (BYTES_PER_SCOPE / text.len().max(1)).clamp(READINGS_PER_SCOPE_MIN, READINGS_PER_SCOPE_MAX);
-    let narrow =
-        [Scope::Object, Scope::Field, Scope::Depth].into_iter().flat_map(|it| std::iter::repeat_n(it, per_scope));
-    let mut scopes = narrow.chain([Scope::All; LAST_READINGS]);
+    // Only these readings widen the scope. The others are limited by the steps of `Floats`.
+    let mut readings_with_new_keys = 0;
     let before = memory.mark();
     let mut read = |conversions: &Conversions| {
         memory.rewind(before);
@@ -145,13 +144,15 @@ pub(super) fn read_until_accepted(
             return result;
         }
         let is_final = result.is_ok() && refusals.strings.is_empty() && !refusals.has_map_for_float;
-        let scope = if is_final { None } else { scopes.next() };
-        let Some(next) = scope.and_then(|scope| conversions.after(text, &refusals, result.is_err(), scope)) else {
+        let scope = NARROW_SCOPES.get(readings_with_new_keys / per_scope).copied().unwrap_or(Scope::All);
+        let next = if is_final { None } else { conversions.after(text, &refusals, result.is_err(), scope) };
+        let Some(next) = next else {
             return match (result, accepted) {
                 (Err(_), Some(accepted)) => read(&accepted).0,
                 (result, _) => result,
             };
         };
+        readings_with_new_keys += usize::from(next.keys.len() > conversions.keys.len());
         if result.is_ok() {
             accepted = Some(conversions);
         }

@@ -15,7 +15,7 @@ use super::keys::Key;
 pub(super) struct Refusals {
     /// The addresses of refused strings that spell a number or a boolean.
     pub(super) strings: BTreeSet<usize>,
-    /// Whether a float has been offered a map.
+    /// Whether a float or a decimal has been offered a map.
     pub(super) has_map_for_float: bool,
 }
 
@@ -28,6 +28,11 @@ pub(super) fn record<T>(read: impl FnOnce() -> T) -> (T, Refusals) {
     let outer = REFUSALS.take();
     let result = read();
     (result, REFUSALS.replace(outer))
+}
+
+/// Returns whether a type that describes itself as `expected` reads numbers, as `f64` and `Decimal` do.
+fn is_number(expected: &str) -> bool {
+    matches!(expected, "f32" | "f64") || expected.contains("number")
 }
 
 /// An error of serde_json that records refusals.
@@ -59,7 +64,7 @@ impl<E: de::Error> de::Error for Recorded<E> {
             Unexpected::Str(text) if Key::parse(text).is_some() => {
                 REFUSALS.with_borrow_mut(|refusals| refusals.strings.insert(text.as_ptr().addr()));
             }
-            Unexpected::Map if matches!(&*expected.to_string(), "f32" | "f64") => {
+            Unexpected::Map if is_number(&expected.to_string()) => {
                 REFUSALS.with_borrow_mut(|refusals| refusals.has_map_for_float = true);
             }
             _ => {}
