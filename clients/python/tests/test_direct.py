@@ -1,6 +1,5 @@
 """Blocking calls whose caller uses the socket itself."""
 
-import gc
 import select
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -48,11 +47,12 @@ def test_threads_and_the_loop_take_turns_at_the_socket(client, monkeypatch, wait
 @needs_poll
 @pytest.mark.parametrize("step", ["send", "resolve"])
 def test_client_works_after_an_interruption_inside_the_protocol(client, monkeypatch, caplog, step):
-    original = getattr(Lane, step)
+    original, abandoned = getattr(Lane, step), []
 
-    def interrupted(*arguments):
-        result = original(*arguments)
+    def interrupted(lane, *arguments):
+        result = original(lane, *arguments)
         if Background.current()._guest:
+            abandoned.extend(lane._requests.values())
             raise KeyboardInterrupt
         return result
 
@@ -61,5 +61,7 @@ def test_client_works_after_an_interruption_inside_the_protocol(client, monkeypa
         for _ in range(100):
             client.echo(b"a")
     assert [client.echo(b"b"), client.echo(b"c")] == [b"b", b"c"]
-    gc.collect()
+    # The garbage collector does this once the closed socket has stopped lingering.
+    for request in abandoned:
+        request.outcome.__del__()
     assert "never retrieved" not in caplog.text
