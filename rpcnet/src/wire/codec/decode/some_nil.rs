@@ -235,13 +235,16 @@ mod tests {
     }
 
     #[track_caller]
+    fn received<T: Payload>(sent: &impl Payload, encoding: Encoding) -> T {
+        let mut message = Vec::new();
+        encode_as(sent, encoding, &mut message).expect("encodable");
+        decode_response((&*message).into(), &mut ReceivedLists::default(), ResponseLimits::DEFAULT).expect("decodable")
+    }
+
+    #[track_caller]
     fn check<T: Payload + PartialEq + Debug>(value: &T) {
         for encoding in [Encoding::MessagePack, Encoding::Rows] {
-            let mut message = Vec::new();
-            encode_as(value, encoding, &mut message).expect("encodable");
-            let lists = &mut ReceivedLists::default();
-            let decoded = decode_response::<T>((&*message).into(), lists, ResponseLimits::DEFAULT);
-            assert_eq!(&decoded.expect("decodable"), value);
+            assert_eq!(&received::<T>(value, encoding), value);
         }
     }
 
@@ -316,11 +319,9 @@ mod tests {
             extra: Option<Option<Value>>,
         }
         let cleared = BTreeMap::from(["email", "extra"].map(|name| (name.to_owned(), Some(None::<u8>))));
-        let (mut one, mut two) = (Vec::new(), Vec::new());
-        encode_as(&cleared, Encoding::MessagePack, &mut one).expect("encodable");
-        encode_as(&(cleared.clone(), cleared), Encoding::MessagePack, &mut two).expect("encodable");
-        assert_eq!(decode::<Save>(&*one).expect("decodable"), Save::Update { email: Some(None) });
-        assert_eq!(decode::<(Extra, Save)>(&*two).expect("decodable").1, Save::Update { email: Some(None) });
+        let update = Save::Update { email: Some(None) };
+        assert_eq!(received::<Save>(&cleared, Encoding::MessagePack), update);
+        assert_eq!(received::<(Extra, Save)>(&(cleared.clone(), cleared), Encoding::MessagePack).1, update);
     }
 
     #[test]
