@@ -10,7 +10,7 @@ use std::{
     sync::mpsc,
 };
 
-use rpcnet::{HandlerError, prelude::*};
+use rpcnet::{HandlerError, JsonClient, prelude::*};
 use rust_decimal::Decimal;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -132,7 +132,7 @@ async fn main() -> Outcome {
     numbers_are_sent_as_numbers(&client, &mirror).await?;
     maps_with_a_text_are_read_as_numbers(&client).await?;
     the_gateway_reads_floats(gateway.local_addr()).await?;
-    floats_change_no_other_field(gateway.local_addr()).await?;
+    floats_change_no_other_field(JsonClient::new(client.clone())).await?;
     if has_features {
         precise_numbers_keep_their_digits(&mirror, gateway.local_addr()).await?;
     }
@@ -213,8 +213,8 @@ async fn the_gateway_reads_floats(gateway: SocketAddr) -> Outcome {
     Ok(())
 }
 
-async fn floats_change_no_other_field(gateway: SocketAddr) -> Outcome {
-    let order = async |order| request(gateway, "POST /Mirror.order", &format!(r#"{{"order":{order}}}"#)).await;
+async fn floats_change_no_other_field(json: JsonClient<Client>) -> Outcome {
+    let order = async |order| json.unary("Mirror.order", format!(r#"{{"order":{order}}}"#)).await;
     for weight in ["2", "1.5", "1.50"] {
         let item = order(format!(r#"{{"type":"Item","weight":{weight},"amount":19.90}}"#)).await?;
         assert!(item.contains(r#""amount":"19.9""#), "{item}");
