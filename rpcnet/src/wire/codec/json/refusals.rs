@@ -32,7 +32,7 @@ pub(super) fn record<T>(read: impl FnOnce() -> T) -> (T, Refusals) {
 
 /// Returns whether a type that describes itself as `expected` reads numbers, as `f64` and `Decimal` do.
 fn is_number(expected: &str) -> bool {
-    matches!(expected, "f32" | "f64") || expected.contains("number")
+    matches!(expected, "f32" | "f64") || expected.starts_with("a Decimal") || expected.starts_with("a number")
 }
 
 /// An error of serde_json that records refusals.
