@@ -48,6 +48,16 @@ enum Order {
         years: Table<u32>,
         codes: Table<String>,
     },
+    Quote {
+        cost: Cost,
+    },
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(untagged)]
+enum Cost {
+    Fixed(#[schemars(with = "f64")] Decimal),
+    Other(Value),
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -233,6 +243,8 @@ async fn precise_numbers_keep_their_digits(mirror: &MirrorClient, gateway: Socke
     let shape = || Shape::Circle { radius: 0.5, by_id: BTreeMap::new(), extra: value.clone() };
     assert_eq!(mirror.shape(shape()).await?, shape());
     assert_eq!(request(gateway, "POST /Mirror.value", &format!(r#"{{"value":{numbers}}}"#)).await?, numbers);
+    let quote = format!(r#"{{"type":"Quote","cost":{{"rate":{PRECISE}}}}}"#);
+    assert_eq!(request(gateway, "POST /Mirror.order", &format!(r#"{{"order":{quote}}}"#)).await?, quote);
     let shape = serde_json::to_string(&shape())?;
     assert_eq!(request(gateway, "POST /Mirror.shape", &format!(r#"{{"shape":{shape}}}"#)).await?, shape);
     Ok(())

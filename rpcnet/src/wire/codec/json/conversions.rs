@@ -28,8 +28,8 @@ pub(super) struct Conversions {
 
 /// The numbers that are passed as floats. With `arbitrary_precision`, serde_json passes each as a map with its text,
 /// which some types need for their digits, and others refuse.
-#[derive(Clone, Copy, Default, PartialEq)]
-enum Floats {
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Floats {
     #[default]
     None,
     /// The numbers whose text a float keeps.
@@ -99,7 +99,7 @@ impl Conversions {
             next.keys.dedup();
         }
         let has_new_keys = next.keys.len() > self.keys.len();
-        if self.has_passed_map.get() && (refusals.has_map_for_float || (has_failed && !has_new_keys)) {
+        if self.has_passed_map.get() && (refusals.floats > self.floats || (has_failed && !has_new_keys)) {
             next.floats = self.floats.wider();
         }
         (has_new_keys || next.floats != self.floats).then_some(next)
@@ -143,7 +143,7 @@ pub(super) fn read_until_accepted(
         if memory.depth.needs_larger_stack() {
             return result;
         }
-        let is_final = result.is_ok() && refusals.strings.is_empty() && !refusals.has_map_for_float;
+        let is_final = result.is_ok() && refusals.strings.is_empty() && refusals.floats == Floats::None;
         let scope = NARROW_SCOPES.get(readings_with_new_keys / per_scope).copied().unwrap_or(Scope::All);
         let next = if is_final { None } else { conversions.after(text, &refusals, result.is_err(), scope) };
         let Some(next) = next else {

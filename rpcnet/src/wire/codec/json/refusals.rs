@@ -8,15 +8,15 @@ use std::{cell::RefCell, collections::BTreeSet, error, fmt};
 
 use serde::de::{self, Expected, Unexpected};
 
-use super::keys::Key;
+use super::{conversions::Floats, keys::Key};
 
 /// The refusals of one reading of a text.
 #[derive(Default)]
 pub(super) struct Refusals {
     /// The addresses of refused strings that spell a number or a boolean.
     pub(super) strings: BTreeSet<usize>,
-    /// Whether a float or a decimal has been offered a map.
-    pub(super) has_map_for_float: bool,
+    /// The widest conversion that a type needs which has been offered a map.
+    pub(super) floats: Floats,
 }
 
 thread_local! {
@@ -30,9 +30,13 @@ pub(super) fn record<T>(read: impl FnOnce() -> T) -> (T, Refusals) {
     (result, REFUSALS.replace(outer))
 }
 
-/// Returns whether a type that describes itself as `expected` reads numbers, as `f64` and `Decimal` do.
-fn is_number(expected: &str) -> bool {
-    matches!(expected, "f32" | "f64") || expected.starts_with("a Decimal") || expected.starts_with("a number")
+/// Returns the numbers that a type can take as floats, if it describes itself as `expected`. Only a float may round.
+fn floats_for(expected: &str) -> Floats {
+    match expected {
+        "f32" | "f64" => Floats::All,
+        _ if expected.starts_with("a Decimal") || expected.starts_with("a number") => Floats::Exact,
+        _ => Floats::None,
+    }
 }
 
 /// An error of serde_json that records refusals.
@@ -64,8 +68,9 @@ impl<E: de::Error> de::Error for Recorded<E> {
             Unexpected::Str(text) if Key::parse(text).is_some() => {
                 REFUSALS.with_borrow_mut(|refusals| refusals.strings.insert(text.as_ptr().addr()));
             }
-            Unexpected::Map if is_number(&expected.to_string()) => {
-                REFUSALS.with_borrow_mut(|refusals| refusals.has_map_for_float = true);
+            Unexpected::Map => {
+                let floats = floats_for(&expected.to_string());
+                REFUSALS.with_borrow_mut(|refusals| refusals.floats = refusals.floats.max(floats));
             }
             _ => {}
         }
