@@ -24,6 +24,8 @@ MIB = 1 << 20
 @pytest.fixture
 def server(monkeypatch):
     monkeypatch.setenv("no_grpc_proxy", "127.0.0.1")
+    # Otherwise glibc keeps a varying amount of freed messages, which the budget does not count.
+    monkeypatch.setenv("MALLOC_MMAP_THRESHOLD_", str(MIB))
     with subprocess.Popen([os.environ["SERVER"]], stdout=subprocess.PIPE, text=True) as process:
         process.address = process.stdout.readline().strip()
         yield process
