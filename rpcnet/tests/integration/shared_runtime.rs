@@ -84,7 +84,7 @@ fn call_many(client: &Client, method: &'static str, count: usize, calls: &mut Jo
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(target_os = "linux"), ignore = "only Linux tells which threads compute")]
+#[cfg_attr(not(linux), ignore = "only Linux tells which threads compute")]
 async fn server_answers_while_handlers_compute_on_all_workers() {
     const WORKERS: usize = 2;
     // More than an address may have in the queue of the runtime.
