@@ -22,10 +22,14 @@ MIB = 1 << 20
 
 
 @pytest.fixture
+def without_kept_blocks(monkeypatch):
+    """glibc keeps a varying amount of freed responses, which the budget does not count."""
+    monkeypatch.setenv("MALLOC_MMAP_THRESHOLD_", str(MIB))
+
+
+@pytest.fixture
 def server(monkeypatch):
     monkeypatch.setenv("no_grpc_proxy", "127.0.0.1")
-    # Otherwise glibc keeps a varying amount of freed messages, which the budget does not count.
-    monkeypatch.setenv("MALLOC_MMAP_THRESHOLD_", str(MIB))
     with subprocess.Popen([os.environ["SERVER"]], stdout=subprocess.PIPE, text=True) as process:
         process.address = process.stdout.readline().strip()
         yield process
@@ -81,6 +85,7 @@ def test_stalled_uploads_stay_within_the_budget_and_others_are_served(server):
         assert_serves_others_within_the_budget(server)
 
 
+@pytest.mark.usefixtures("without_kept_blocks")
 def test_slow_readers_stay_within_the_budget_and_others_are_served(server):
     request = ModelInferRequest(model_name="large").SerializeToString()
     with ExitStack() as readers:
