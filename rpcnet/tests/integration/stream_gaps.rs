@@ -112,10 +112,13 @@ async fn client_with_gaps(server: &Server, identity: &Identity) -> wire::RawClie
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_client_with_gaps_when_memory_is_short() {
     let (server, identity) = small_server().await;
-    let _first = client_with_gaps(&server, &identity).await;
+    let first = client_with_gaps(&server, &identity).await;
     until("its data is held", || server.monitor().load().memory_for_messages > 700_000).await;
     assert_unread(&closed(client_with_gaps(&server, &identity).await.connection).await);
     assert!(server.monitor().load().memory_for_messages < 1_000_000);
+    // While this address holds twice the budget, the server may disconnect any of its clients.
+    first.connection.close(0_u32.into());
+    until("all memory is released", || server.monitor().load().memory_for_messages == 0).await;
     assert_eq!(common::raw_client(&server).await.call("echo", "here").await.expect("a response"), "here");
 }
 
@@ -137,7 +140,8 @@ async fn blocks_address_that_repeatedly_exceeds_the_memory_and_reconnects() {
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     assert!(connect("127.0.0.1").await.is_err(), "the fourth connection blocks the address");
-    connect("127.0.0.3").await.expect("other addresses are not blocked");
+    let other = connect("127.0.0.3").await.expect("other addresses are not blocked");
+    assert_eq!(other.call("echo", "here").await.expect("a response"), "here");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
