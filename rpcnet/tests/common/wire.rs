@@ -28,7 +28,7 @@ pub fn hello(version_min: u8, version_max: u8) -> [u8; 24] {
 }
 
 /// Encodes a hello with further features. `flags` are the first bytes of their field.
-fn hello_with(flags: &[u8]) -> [u8; 24] {
+pub fn hello_with(flags: &[u8]) -> [u8; 24] {
     let mut hello = hello(1, 1);
     hello[20..].iter_mut().zip(flags).for_each(|(features, flags)| *features |= flags);
     hello
@@ -132,7 +132,7 @@ impl RawClient {
 
     /// Connects with a hello that offers the protocol versions from `min` to `max`.
     pub async fn connect_with_versions(addr: SocketAddr, identity: &Identity, min: u8, max: u8) -> Self {
-        Self::send_hello(quic_client(identity), addr, &hello(min, max)).await
+        Self::send_hello(quic_client(identity), addr, &hello(min, max)).await.expect("the server's hello")
     }
 
     /// Connects from the local address `host`.
@@ -142,16 +142,21 @@ impl RawClient {
 
     /// Connects and exchanges hellos.
     pub async fn greet(client: s2n_quic::Client, addr: SocketAddr, flags: &[u8]) -> Self {
-        Self::send_hello(client, addr, &hello_with(flags)).await
+        Self::send_hello(client, addr, &hello_with(flags)).await.expect("the server's hello")
     }
 
-    async fn send_hello(client: s2n_quic::Client, addr: SocketAddr, hello: &[u8]) -> Self {
+    /// Connects, and fails if the server closes the connection instead of answering `hello`.
+    pub async fn send_hello(
+        client: s2n_quic::Client,
+        addr: SocketAddr,
+        hello: &[u8],
+    ) -> s2n_quic::stream::Result<Self> {
         let mut connection =
             client.connect(Connect::new(addr).with_server_name("localhost")).await.expect("a handshake");
-        let mut control = connection.open_bidirectional_stream().await.expect("a stream");
-        control.send([&[CONTROL][..], &frame(0x81, hello)].concat().into()).await.expect("sent");
-        assert!(control.receive().await.expect("the server's hello").is_some());
-        Self { connection, control, _reverse: None }
+        let mut control = connection.open_bidirectional_stream().await?;
+        control.send([&[CONTROL][..], &frame(0x81, hello)].concat().into()).await?;
+        assert!(control.receive().await?.is_some());
+        Ok(Self { connection, control, _reverse: None })
     }
 
     /// Lets `called` connect to a server without rpcnet, which then calls it.

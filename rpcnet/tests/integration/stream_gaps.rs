@@ -11,6 +11,7 @@ use std::{
 use rpcnet::{Client, ClientConfig, Identity, Server, ServerConfigBuilder};
 use s2n_quic::{
     Connection, client::Connect, connection::Error as ConnectionError, provider::packet_interceptor::PacketInterceptor,
+    stream,
 };
 use s2n_quic_core::{crypto::scatter, event::api::Subject, havoc::Encoder, packet::interceptor::Packet};
 
@@ -99,22 +100,32 @@ async fn small_server() -> (Server, Identity) {
 }
 
 /// Exchanges hellos, and then sends single bytes up to 750 kB ahead of the reader.
-async fn client_with_gaps(server: &Server, identity: &Identity) -> wire::RawClient {
+async fn client_with_gaps(server: &Server, identity: &Identity) -> stream::Result<wire::RawClient> {
     let packets_left = Arc::new(AtomicU32::new(0));
     let fragments = FragmentStreams { packets_left: Arc::clone(&packets_left), next: 0, step: 250_000, end: 1_000_000 };
-    let mut client =
-        wire::RawClient::greet(wire::quic_client_with(fragments, identity), server.local_addr(), &[]).await;
+    let client = wire::quic_client_with(fragments, identity);
+    let mut client = wire::RawClient::send_hello(client, server.local_addr(), &wire::hello_with(&[])).await?;
     packets_left.store(1, Ordering::Relaxed);
     client.connection.ping().expect("it is open");
-    client
+    Ok(client)
+}
+
+/// Checks that the server disconnects a further [`client_with_gaps`]. At twice its budget, it already does so if the
+/// client's first stream opens before the hello arrives.
+async fn assert_next_is_disconnected(server: &Server, identity: &Identity) {
+    match client_with_gaps(server, identity).await {
+        Ok(client) => assert_unread(&closed(client.connection).await),
+        Err(stream::Error::ConnectionError { error, .. }) => assert_unread(&error),
+        Err(error) => panic!("{error}"),
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_client_with_gaps_when_memory_is_short() {
     let (server, identity) = small_server().await;
-    let first = client_with_gaps(&server, &identity).await;
+    let first = client_with_gaps(&server, &identity).await.expect("a hello");
     until("its data is held", || server.monitor().load().memory_for_messages > 700_000).await;
-    assert_unread(&closed(client_with_gaps(&server, &identity).await.connection).await);
+    assert_next_is_disconnected(&server, &identity).await;
     assert!(server.monitor().load().memory_for_messages < 1_000_000);
     // While this address holds twice the budget, the server may disconnect any of its clients.
     first.connection.close(0_u32.into());
@@ -131,10 +142,10 @@ async fn blocks_address_that_repeatedly_exceeds_the_memory_and_reconnects() {
         Client::connect(server.local_addr(), config.build().expect("valid")).await
     };
     let _other = connect("127.0.0.3").await.expect("the server is there");
-    let _first = client_with_gaps(&server, &identity).await;
+    let _first = client_with_gaps(&server, &identity).await.expect("a hello");
     until("its data is held", || server.monitor().load().memory_for_messages > 700_000).await;
     for _ in 0..4 {
-        assert_unread(&closed(client_with_gaps(&server, &identity).await.connection).await);
+        assert_next_is_disconnected(&server, &identity).await;
         until("the server notices the end", || server.monitor().connections().len() == 2).await;
         // Connections that end within 100 ms of each other count as one.
         tokio::time::sleep(Duration::from_millis(200)).await;
@@ -148,7 +159,7 @@ async fn blocks_address_that_repeatedly_exceeds_the_memory_and_reconnects() {
 async fn disconnects_client_that_never_closes_a_gap() {
     // Only real QUIC has gaps, so this test takes the stall timeout in real time.
     let (server, identity) = small_server().await;
-    assert_unread(&closed(client_with_gaps(&server, &identity).await.connection).await);
+    assert_unread(&closed(client_with_gaps(&server, &identity).await.expect("a hello").connection).await);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
