@@ -26,7 +26,7 @@ trait Store {
     async fn report(&self, rows: Streaming<Bytes>) -> impl Stream<Item = usize>;
     async fn hold(&self, data: Bytes);
     #[rpc(no_cancel)]
-    async fn render(&self, input: Bytes) -> Bytes;
+    async fn render(&self, input: Bytes, millis: u64) -> Bytes;
 }
 
 #[derive(Clone)]
@@ -54,8 +54,8 @@ impl Store for Node {
         let _ = self.released.acquire().await;
     }
 
-    async fn render(&self, _input: Bytes) -> Bytes {
-        sleep(Duration::from_secs(2)).await;
+    async fn render(&self, _input: Bytes, millis: u64) -> Bytes {
+        sleep(Duration::from_millis(millis)).await;
         message()
     }
 }
@@ -112,9 +112,11 @@ trait Relay {
 impl Relay for Arc<OnceLock<(RelayClient, StoreClient)>> {
     async fn pass(&self, steps: u8) -> Result<(), String> {
         let (relay, store) = self.get().expect("connected");
+        // The store may refuse such calls after a pause of 2 s. In real time, the transfers add to that pause.
+        let millis = if network::is_simulated() { 2000 } else { 200 };
         match steps.checked_sub(1) {
             Some(steps) => relay.pass(steps).await.map_err(|error| error.to_string()),
-            None => store.render(message()).await.map(drop).map_err(|error| error.to_string()),
+            None => store.render(message(), millis).await.map(drop).map_err(|error| error.to_string()),
         }
     }
 }
@@ -180,7 +182,8 @@ fn client_encodes_only_a_part_of_the_requests_that_a_full_server_cannot_take() {
 /// Asks a director for `calls` large responses at once. The requests have `input_bytes`.
 async fn render_all(director: &Server, calls: usize, input_bytes: usize) {
     let (client, input) = (connect(director).await, Bytes::from(vec![7; input_bytes]));
-    let images = try_join_all((0..calls).map(|_| client.render(input.clone()))).await.expect("no response is lost");
+    let images =
+        try_join_all((0..calls).map(|_| client.render(input.clone(), 2000))).await.expect("no response is lost");
     assert!(images.iter().all(|image| *image == message()));
 }
 
