@@ -29,8 +29,10 @@ pub(super) fn are_both_levels_accepted(target: &dyn Target) -> bool {
     REFUSALS.get() == 0 && target.write(&mut Vec::new())
 }
 
-/// Reads `message` at most three times. The last reading has the result that keeps the most `Some(None)`.
+/// Reads `message` at most three times after the `first`. The last reading has the result that keeps the most
+/// `Some(None)`.
 pub(super) fn choose_forms(
+    first: &Result<(), DecodeError>,
     message: &[u8],
     lists: &ReceivedLists,
     target: &mut dyn Target,
@@ -51,7 +53,7 @@ pub(super) fn choose_forms(
         return Ok(());
     }
     match (read(&is_kept), inner) {
-        (Ok(mixed), Ok(inner)) if !inner.is_better_than(&mixed) => Ok(()),
+        (Ok(mixed), Ok(inner)) if !inner.is_better_than(&mixed, first) => Ok(()),
         (Ok(_), Err(_)) => Ok(()),
         (Err(_), Err(error)) => Err(error),
         (_, Ok(_)) => read(&|_| true).map(drop),
@@ -78,12 +80,13 @@ impl Outcome {
         Self { paths, bytes, refusals }
     }
 
-    /// The refusals decide for a type that does not write `Some(None)`, unless the encodings show no effect of them.
-    fn is_better_than(&self, other: &Self) -> bool {
+    /// The refusals decide for a type that does not write `Some(None)`, unless neither the `first` reading nor the
+    /// encodings show an effect of them.
+    fn is_better_than(&self, other: &Self, first: &Result<(), DecodeError>) -> bool {
         if self.paths.len() != other.paths.len() {
             return self.paths.len() > other.paths.len();
         }
-        let look_equal = self.bytes == other.bytes && self.bytes != Some(0);
+        let look_equal = first.is_ok() && self.bytes == other.bytes && self.bytes != Some(0);
         !look_equal && self.refusals < other.refusals
     }
 }
@@ -322,6 +325,22 @@ mod tests {
         let update = Save::Update { email: Some(None) };
         assert_eq!(received::<Save>(&cleared, Encoding::MessagePack), update);
         assert_eq!(received::<(Extra, Save)>(&(cleared.clone(), cleared), Encoding::MessagePack).1, update);
+    }
+
+    #[test]
+    fn unwritten_field_is_kept_beside_another_double_option() {
+        #[derive(Debug, PartialEq, Serialize, Deserialize)]
+        struct Secret {
+            #[serde(skip_serializing, deserialize_with = "double_option")]
+            email: Option<Option<String>>,
+        }
+        #[derive(Debug, PartialEq, Serialize, Deserialize)]
+        struct Account {
+            #[serde(flatten)]
+            secret: Option<Secret>,
+        }
+        let (_, account): (Step, Account) = received(&(Step::Patch(clearing()), clearing()), Encoding::MessagePack);
+        assert_eq!(account.secret, Some(Secret { email: Some(None) }));
     }
 
     #[test]
