@@ -5,6 +5,7 @@ use std::{
     collections::BTreeMap,
     env,
     error::Error,
+    fmt,
     io::{self, Write},
     net::SocketAddr,
     sync::mpsc,
@@ -13,7 +14,7 @@ use std::{
 use rpcnet::{HandlerError, JsonClient, prelude::*};
 use rust_decimal::Decimal;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de::Visitor};
 use serde_json::{Value, json};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -42,6 +43,8 @@ enum Order {
         weight: f64,
         #[serde(flatten)]
         price: Option<Price>,
+        #[serde(flatten)]
+        tax: Option<Tax>,
     },
     Report {
         scale: f64,
@@ -64,6 +67,29 @@ enum Cost {
 struct Price {
     #[schemars(with = "f64")]
     amount: Decimal,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct Tax {
+    #[serde(deserialize_with = "lenient")]
+    tax: f64,
+}
+
+/// Reads a number, with a description that differs from that of a float.
+fn lenient<'de, D: Deserializer<'de>>(from: D) -> Result<f64, D::Error> {
+    struct Lenient;
+    impl Visitor<'_> for Lenient {
+        type Value = f64;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("a string or a number")
+        }
+
+        fn visit_f64<E>(self, number: f64) -> Result<f64, E> {
+            Ok(number)
+        }
+    }
+    from.deserialize_any(Lenient)
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -228,6 +254,8 @@ async fn floats_change_no_other_field(json: JsonClient<Client>) -> Outcome {
     for weight in ["2", "1.5", "1.50"] {
         let item = order(format!(r#"{{"type":"Item","weight":{weight},"amount":19.90}}"#)).await?;
         assert!(item.contains(r#""amount":"19.9""#), "{item}");
+        let item = order(format!(r#"{{"type":"Item","weight":{weight},"tax":0.20}}"#)).await?;
+        assert!(item.contains(r#""tax":0.2"#), "{item}");
     }
     // A large text gets few readings.
     let (tables, padding) = (r#""years":{"by":{"2024":1}},"codes":{"by":{"404":2}}"#, " ".repeat(2 << 20));

@@ -34,10 +34,13 @@ pub(super) fn record<T>(read: impl FnOnce() -> T) -> (T, Refusals) {
 fn floats_for(expected: &str) -> Floats {
     match expected {
         "f32" | "f64" => Floats::All,
-        _ if expected.starts_with("a Decimal") || expected.starts_with("a number") => Floats::Exact,
+        _ if NUMERIC_WORDS.iter().any(|word| expected.to_ascii_lowercase().contains(word)) => Floats::Exact,
         _ => Floats::None,
     }
 }
+
+/// The words by which other types for numbers describe themselves.
+const NUMERIC_WORDS: [&str; 4] = ["decimal", "float", "number", "numeric"];
 
 /// An error of serde_json that records refusals.
 #[derive(Debug)]
