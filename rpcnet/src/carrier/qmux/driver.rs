@@ -47,7 +47,8 @@ impl Task {
         });
         let is_idle = is_idle.await;
         let ended = shared.driver.lock().take().map(Box::new);
-        if let Some(mut driver) = ended {
+        // Some streams panic if they are written after a failure, such as tokio's pipes on Windows.
+        if let Some(mut driver) = ended.filter(|driver| !driver.is_broken) {
             // Errors do not matter any more.
             let _ = timeout(LINGER_TIME, driver.close(shared)).await;
         }

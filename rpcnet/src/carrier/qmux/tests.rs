@@ -238,6 +238,36 @@ async fn silence_ends_a_local_connection_only_if_an_end_has_a_timeout() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn stream_is_not_written_after_it_has_failed() {
+    /// Has the one error that it returns.
+    struct FailsOnce(Option<io::Error>);
+
+    impl tokio::io::AsyncWrite for FailsOnce {
+        fn poll_write(mut self: Pin<&mut Self>, _: &mut Context<'_>, _: &[u8]) -> Poll<io::Result<usize>> {
+            Poll::Ready(Err(self.0.take().expect("no write after the failure")))
+        }
+
+        fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Poll::Ready(Ok(()))
+        }
+
+        fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Poll::Ready(Ok(()))
+        }
+    }
+
+    let (near, far) = duplex(1000);
+    let socket = buffered(tokio::io::join(near, FailsOnce(Some(io::ErrorKind::BrokenPipe.into()))));
+    let peer = RemoteEnd::new(Carrier::Unix, NO_ADDR);
+    let ((connection, _acceptor), task) = start(socket, peer, Role::Client, &ConnectionSettings::default());
+    let task = tokio::spawn(task.run(None));
+    sleep(Duration::from_secs(1)).await;
+    drop(far);
+    task.await.expect("no panic");
+    assert!(connection.close_reason().is_some());
+}
+
 #[test]
 fn text_on_the_stream_ends_the_connection_at_once() {
     for text in ["compiling\n", "Done.\n", "error: no such file\n"] {
